@@ -3,6 +3,7 @@
 use quorate_kinds::Secret;
 use quorate_types::{ContextError, ErrorContext};
 use rcgen::{CertificateParams, DnType, KeyPair};
+use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
 use std::sync::Arc;
 
@@ -14,9 +15,7 @@ pub(crate) fn self_signed() -> Result<Arc<CertifiedKey>, ContextError> {
         CertificateParams::new(["ingress.local".to_owned()]).context("invalid name")?;
     params.distinguished_name.push(DnType::CommonName, "Quorate Ingress default certificate");
     let chain = vec![params.self_signed(&key).context("cannot sign")?.der().clone()];
-    let certified =
-        quorate_tls::certified_key(chain, key.serialize_pem().as_bytes(), &quorate_tls::provider());
-    certified.map(Arc::new).context("cannot be used")
+    certified(chain, key.serialize_pem().as_bytes())
 }
 
 /// Parses the certificate in a Secret. The error says what is wrong with it.
@@ -27,8 +26,15 @@ pub(crate) fn certificate(secret: &Secret) -> Result<Arc<CertifiedKey>, ContextE
     };
     let chain = quorate_tls::certificates_in_pem(part("tls.crt")?);
     let chain = chain.context("has no valid PEM in \"tls.crt\"")?;
-    let certified = quorate_tls::certified_key(chain, part("tls.key")?, &quorate_tls::provider());
-    certified.map(Arc::new).context("cannot be used")
+    certified(chain, part("tls.key")?)
+}
+
+fn certified(
+    chain: Vec<CertificateDer<'static>>,
+    key: &[u8],
+) -> Result<Arc<CertifiedKey>, ContextError> {
+    let provider = quorate_tls::provider().context("cannot be used")?;
+    quorate_tls::certified_key(chain, key, &provider).map(Arc::new).context("cannot be used")
 }
 
 #[cfg(test)]

@@ -85,7 +85,7 @@ impl Default for IngressOptions {
 /// The Ingress proxy of this machine. Dropping it closes all listeners and connections.
 #[derive(Debug)]
 pub struct IngressProxy {
-    _follower: Task<()>,
+    _controller: Task<()>,
     connections: Arc<TaskSet>,
     activator: Arc<Activator>,
 }
@@ -129,10 +129,10 @@ impl IngressProxy {
 
     fn follow(cache: &Arc<Cache>, seams: Seams, options: IngressOptions, reports: Reports) -> Self {
         let connections = Arc::new(TaskSet::new());
-        let follower = Follower::new(seams, options, Tasks::of(&connections), reports);
+        let controller = Controller::new(seams, options, Tasks::of(&connections), reports);
         Self {
-            activator: Arc::clone(follower.dialer.activator()),
-            _follower: spawn(follower.run(Arc::downgrade(cache), cache.changes())),
+            activator: Arc::clone(controller.dialer.activator()),
+            _controller: spawn(controller.run(Arc::downgrade(cache), cache.changes())),
             connections,
         }
     }
@@ -149,7 +149,8 @@ enum Reports {
 /// For each address whether the proxy listens on it or, if not yet, why not.
 type Listening = watch::Sender<BTreeMap<SocketAddr, std::io::Result<()>>>;
 
-struct Follower {
+/// Applies the changes of Ingresses and their Services to the routes and listeners of the server.
+struct Controller {
     reports: Reports,
     options: IngressOptions,
     server: Arc<Server>,
@@ -169,7 +170,7 @@ struct Follower {
     is_secure: bool,
 }
 
-impl Follower {
+impl Controller {
     fn new(seams: Seams, options: IngressOptions, connections: Tasks, reports: Reports) -> Self {
         // A proxied connection takes two files; the rest is left for Services and everything else in this process.
         let places = options.max_connections.min(open_files() / 16).min(Semaphore::MAX_PERMITS);

@@ -31,7 +31,6 @@ mod deadline;
 mod forward;
 mod headers;
 mod hosts;
-mod legacy;
 mod live;
 mod nodes;
 mod pod_connection;

@@ -42,8 +42,6 @@ mod frontend;
 #[cfg(target_os = "linux")]
 mod fuzz;
 mod ipam;
-#[cfg(target_os = "linux")]
-mod legacy;
 mod load_balancer;
 mod machine;
 #[doc(hidden)]
@@ -76,8 +74,6 @@ pub use ipam::nodes::NodeAddresses;
 pub use ipam::pool::{ClusterRange, RangeClaim};
 pub use ipam::registry::{RangeEntry, RangeOwner, RangeRegistry};
 pub use ipam::renumber::renumber;
-#[cfg(target_os = "linux")]
-pub use legacy::LoopbackRange;
 pub use load_balancer::{ExternalLoadBalancers, LoadBalancers};
 pub use machine::files::open_files;
 #[doc(hidden)]

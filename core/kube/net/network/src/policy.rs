@@ -36,8 +36,6 @@ mod sources;
 mod view;
 mod watch;
 
-#[expect(deprecated, reason = "the former name stays")]
-pub use crate::legacy::is_told;
 pub use audience::{Audience, Audiences};
 pub(crate) use budget::MAX_RULES;
 pub use ranges::Ranges;

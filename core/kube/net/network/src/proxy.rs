@@ -117,7 +117,7 @@ pub struct Proxy {
     shared: Arc<Shared>,
     _policies: Task<()>,
     _kernel: Task<()>,
-    _follower: Task<()>,
+    _table: Task<()>,
     _ports: Task<()>,
     _events: Option<Task<()>>,
     _activator: Option<Task<()>>,
@@ -194,13 +194,13 @@ impl Proxy {
                 spawn(nftables::yield_to_proxy(declared, updates))
             }
         };
-        let follower = spawn(follow(cache, namespaces, Arc::clone(&shared), tell));
+        let table = spawn(follow(cache, namespaces, Arc::clone(&shared), tell));
         let _policies = spawn(follow_policies);
         Self {
             shared,
             _policies,
             _kernel: kernel,
-            _follower: follower,
+            _table: table,
             _ports,
             _events: None,
             _activator: None,

@@ -11,8 +11,6 @@ mod live;
 mod pods;
 
 pub use crate::frontend::{Frontend, Protocol};
-#[expect(deprecated, reason = "the former name stays")]
-pub use crate::legacy::ServiceTable;
 pub use crate::objects::SERVICE_LABEL;
 pub(crate) use live::{Changed, LiveTable};
 pub use pods::ServicePods;

@@ -53,8 +53,6 @@ mod host_address;
 #[cfg(target_os = "linux")]
 mod kernel;
 #[cfg(target_os = "linux")]
-mod legacy;
-#[cfg(target_os = "linux")]
 mod link;
 #[cfg(target_os = "linux")]
 mod message;
@@ -97,9 +95,6 @@ pub use error::Error;
 pub use features::KernelFeature;
 #[cfg(target_os = "linux")]
 pub use host_address::HostAddress;
-#[expect(deprecated, reason = "the former name stays")]
-#[cfg(target_os = "linux")]
-pub use legacy::Way;
 #[cfg(target_os = "linux")]
 pub use monitor::Monitor;
 #[cfg(target_os = "linux")]

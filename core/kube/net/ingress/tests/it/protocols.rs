@@ -61,7 +61,7 @@ async fn each_host_has_its_certificate_and_http_2() {
     let rules = json!([{ "http": { "paths": [path("/", "web")] } }]);
     world.ingress("web", json!({ "rules": rules, "tls": tls })).await;
 
-    let config = ClientConfig::builder_with_provider(quorate_tls::provider());
+    let config = ClientConfig::builder_with_provider(quorate_tls::provider().unwrap());
     let config = config.with_safe_default_protocol_versions().unwrap();
     let mut config = config.with_root_certificates(roots).with_no_client_auth();
     let connect = async |config: &ClientConfig, host: &str| {

@@ -200,8 +200,9 @@ fn is_foreign(address: Ipv4Addr) -> bool {
     !address.is_loopback() && cidr_rules::check_usable(Subnet::new(address, 32)).is_err()
 }
 
-/// A free subnet. The default range is used up first, because agents of earlier releases reach no
-/// other. The others are probed, so that a new node rarely costs a read of the claims of all nodes.
+/// A free subnet. The default range is used up first, so that adding a range changes nothing until
+/// the range is needed. The other ranges are probed, so that a new node rarely costs a read of the
+/// claims of all nodes.
 async fn find_free(
     objects: &Objects,
     ranges: &[NodeSubnets],

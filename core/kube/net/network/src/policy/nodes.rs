@@ -85,7 +85,7 @@ impl Nodes {
         node.subnet.contains(address).then_some(node)
     }
 
-    /// Whether a pod can have an address. Servers of earlier releases do not tell its node.
+    /// Whether a pod can have an address. `node` is the name of its node, if the pod is bound to one.
     pub(super) fn may_have(&self, node: Option<&str>, address: Ipv4Addr) -> bool {
         let is_foreign = self.of(address).zip(node).is_some_and(|(owner, node)| owner.name != node);
         self.is_for_pods(address) && !is_foreign

@@ -25,7 +25,7 @@ pub(crate) struct ApiFallback {
     urls: Mutex<Option<watch::Receiver<Vec<String>>>>,
     /// Endpoints are preferred, because a server without a majority is none.
     pub(super) endpoints: Preference,
-    /// The port for pods is preferred, because pods of earlier releases trust only its certificate.
+    /// The port for pods is preferred, because a pod that was created long ago may trust only its certificate.
     pod_port: Preference,
 }
 

@@ -65,10 +65,11 @@ fn runtime() -> Runtime {
 }
 
 /// A proxy with an empty cache, and the feeder of that cache.
-#[expect(deprecated, reason = "with such a cache, the proxy itself has to wait for the listings")]
 fn start(mode: ProxyMode, runtime: &Runtime) -> (Proxy, Feeder) {
     let _inside = runtime.enter();
-    let (cache, feeder) = Cache::builder().fed(Arc::new(quorate_kinds::registry()));
+    // This cache awaits no kind, so the proxy itself has to wait for the listings.
+    let (cache, feeder) = Cache::builder().syncing(Arc::new(quorate_kinds::registry()), []);
+    let cache = runtime.block_on(cache.wait_for_sync());
     let policies = Arc::clone(&cache);
     (Proxy::start_in(mode, cache, policies, Seams::system(), Default::default()), feeder)
 }

@@ -174,7 +174,7 @@ async fn options_extend_an_existing_cluster_once() {
     chosen.extend(&world.0, private()).await.unwrap();
     assert_eq!(world.0.store().status().revision, revision);
     assert_eq!(world.ranges().await, "10.20.0.0/17,10.64.0.0/11 10.20.128.0/17,10.96.0.0/12");
-    // Agents of earlier releases reach only the default ranges.
+    // The default ranges are used up first.
     assert_eq!(world.0.get(&node.group_kind(), &node.key()).await.unwrap(), node);
     assert!(range("10.20.0.0/17").covers(subnet(&world.node("b").await.unwrap())));
     assert!(private().is_service_address(address(&world.service("web", "").await.unwrap())));

@@ -174,7 +174,7 @@ impl Kernel {
         if !desired.is_whole {
             return true;
         }
-        // Servers of older versions do not send policies.
+        // The policies may never arrive, as when servers refuse their stream. Services must work nevertheless.
         let now = self.shared.seams.clock.now();
         !desired.policies.is_whole()
             && now < *self.policies_deadline.get_or_insert(now + RESYNC_PERIOD)
