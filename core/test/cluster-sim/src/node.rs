@@ -9,7 +9,7 @@ use crate::history::node_of;
 use crate::plan::{CPUS, Choices, HEARTBEAT, LEASE};
 use crate::reflector::Reflector;
 use futures::future::pending;
-use quorate_agent::{Agent, AgentOptions, Capacity, MemoryPressure, NodeResources, PodAddresses};
+use quorate_agent::{Agent, AgentOptions, MemoryPressure, NodeResources, PodAddresses};
 use quorate_executor::{ExitCause, ExitRecord, Hints, Observed, TaskId};
 use quorate_reconcile::Cache;
 use quorate_resources::Object;
@@ -67,7 +67,12 @@ impl Machine {
         fs::write(kernel.join("sys/kernel/random/boot_id"), format!("boot-{}", self.boots))?;
         let cpu = Quantity::from_units(CPUS.try_into().unwrap_or_default());
         let mut options = AgentOptions::new(&self.name, &self.dir);
-        options.capacity = Capacity { cpu, memory: Quantity::from_units(1 << 30), pods: 110 };
+        let gibibyte = Quantity::from_units(1 << 30);
+        // Otherwise the agent reports the real machine and its disk.
+        options.resources = NodeResources::default()
+            .offer("cpu", cpu)
+            .offer("memory", gibibyte)
+            .offer("ephemeral-storage", gibibyte);
         options.pod_addresses = PodAddresses::loopback(10, host.0.try_into().unwrap_or_default());
         options.memory_pressure = Some(MemoryPressure { kernel, ..MemoryPressure::default() });
         (options.heartbeat, options.lease_duration) = (HEARTBEAT, LEASE);
@@ -108,11 +113,7 @@ async fn run_agent(cluster: &Arc<Cluster>, host: Host) -> Result<(), BoxError> {
         reflectors.spawn(Reflector { client: client(), feeder, kind, selects }.run());
     }
     let options = options.executor(Arc::new(FakeExecutor::new(cluster, host)));
-    // Otherwise the agent reports the size of the real disk.
-    let storage = Quantity::from_units(1 << 30);
-    let resources = NodeResources::default().offer("ephemeral-storage", storage);
-    let _agent =
-        Agent::builder_syncing(client(), cache, options).resources(resources).start().await?;
+    let _agent = Agent::start_syncing(client(), cache, options).await?;
     pending().await
 }
 

@@ -1,18 +1,17 @@
 //! The agent's handle: stops an agent, and gives access to its pods.
 
-mod builder;
+mod check_options;
 pub mod init;
 mod services;
+mod start;
 pub(crate) mod stop_pods;
 pub(crate) mod streams;
 pub(crate) mod uninstall;
 pub(crate) mod workloads;
 
-pub use builder::AgentBuilder;
-
+use crate::backend::Relay;
 use crate::context::NodeContext;
 use crate::lifecycle::status::ContainerEvent;
-use crate::network::backend::Relay;
 use crate::node::eviction::shutdown;
 use crate::node::logs;
 use crate::node::node_status::{NodeStatusManager, Readiness};
@@ -23,7 +22,7 @@ use crate::{AgentStatus, Error, LogOptions, PodAddresses, StopMode};
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::BoxStream;
-use quorate_executor::{ExecSession, ExecSpec};
+use quorate_executor::{ExecConfig, ExecSession};
 use quorate_http::Io;
 use quorate_resources::Object;
 use quorate_seams::sync::Mutex;
@@ -213,10 +212,10 @@ impl Agent {
         &self,
         pod: &ObjectKey,
         container: &str,
-        exec: &ExecSpec,
+        exec: &ExecConfig,
     ) -> Result<ExecSession, Error> {
         let (executor, task) = streams::find_task(&self.node, &self.managers.pods, pod, container)?;
-        Ok(executor.exec_task(&task, &exec.config()).await?)
+        Ok(executor.exec_task(&task, exec).await?)
     }
 
     /// Attaches to the main process of a container of a pod on this node: to its output and, with

@@ -11,7 +11,7 @@ use crate::base::huge_pages;
 use crate::base::pod_logs;
 use crate::context::events::EventQueue;
 use crate::lifecycle::env::Facts;
-use crate::{AgentOptions, AgentStatus, ControlPlane, NodeResources};
+use crate::{AgentOptions, AgentStatus, ControlPlane};
 use quorate_executor::{SharedExecutor, TaskId};
 use quorate_reconcile::SyncingCache;
 use quorate_resources::Object;
@@ -51,7 +51,6 @@ pub(crate) struct NodeContext {
 impl NodeContext {
     pub(crate) fn new(
         mut options: AgentOptions,
-        resources: &NodeResources,
         objects: Arc<dyn ControlPlane>,
         cache: SyncingCache,
         events: EventQueue,
@@ -61,7 +60,7 @@ impl NodeContext {
         for executor in &mut options.executors {
             *executor = Guarded::wrap(executor, &guard, Some(counters.clone()));
         }
-        let (capacity, allocatable) = amounts(&options, resources);
+        let (capacity, allocatable) = amounts(&options);
         Arc::new(Self {
             options,
             seams: objects.seams().clone(),
@@ -100,6 +99,11 @@ impl NodeContext {
         let (node, host_ip) = (self.options.node_name.clone(), self.options.host_ip());
         let (cpu, memory) = (self.allocatable("cpu"), self.allocatable("memory"));
         Facts { node, host_ip, pod_ip, cpu, memory }
+    }
+
+    /// The amount of a resource that the node has.
+    pub(crate) fn capacity(&self, resource: &str) -> Quantity {
+        self.capacity.get(resource).copied().unwrap_or(Quantity::ZERO)
     }
 
     /// The amount of a resource that is available to pods.
@@ -141,9 +145,10 @@ impl NodeContext {
 }
 
 /// The capacity and the allocatable amounts of a node.
-fn amounts(options: &AgentOptions, resources: &NodeResources) -> (Amounts, Amounts) {
+fn amounts(options: &AgentOptions) -> (Amounts, Amounts) {
+    let resources = &options.resources;
     let kept_free = options.memory_pressure.as_ref().map(|limits| limits.least_available_bytes);
-    let (mut all, mut left) = resources.amounts(&options.capacity, kept_free.unwrap_or_default());
+    let (mut all, mut left) = resources.amounts(kept_free.unwrap_or_default());
     let (disk, free) = disk_bytes(&options.dir);
     let bytes = |count: u64| Quantity::from_units(i64::try_from(count).unwrap_or(i64::MAX));
     let mut found = vec![("ephemeral-storage".to_owned(), bytes(disk), bytes(free))];
@@ -157,7 +162,7 @@ fn amounts(options: &AgentOptions, resources: &NodeResources) -> (Amounts, Amoun
     }
     if let Some((memory, machine)) = left.get_mut("memory").zip(machine_memory()) {
         let machine = Quantity::from_units(machine);
-        let taken = taken_by_huge_pages(pages, options.capacity.memory, machine);
+        let taken = taken_by_huge_pages(pages, all["memory"], machine);
         *memory = memory.minus(taken).max(Quantity::ZERO);
     }
     (all, left)

@@ -18,9 +18,10 @@
 //! |---|---|
 //! | `base` | values, traits and small tools |
 //! | `dns` | resolves the names of Services for the pods of the node |
-//! | `lifecycle` | decides what one pod does next, probes it, and records and reports its state |
+//! | `lifecycle` | reads the environment, probes and hooks of one pod, and records and reports its state |
+//! | `csi`, `devices`, `backend`, `logins` | what options plug in: volume drivers, device plugins, network backends and logins for registries |
 //! | `context` | holds what all further parts share: options, events, the lease and the list of pods |
-//! | `csi`, `volumes`, `devices`, `plugins` | give pods volumes and devices |
+//! | `volumes`, `device_manager`, `plugins` | give pods volumes and devices |
 //! | `network` | connects pods with each other and with other machines |
 //! | `node` | admits, measures and evicts pods, serves their logs, and maintains the Node object |
 //! | `pod`, `supervise` | carry out the decisions, with a worker for each pod |
@@ -41,7 +42,7 @@
 //!   renewed, the agent stops such a pod before the control plane may replace it.
 //!
 //! ```
-//! use quorate_agent::machine::RestartBackOff;
+//! use quorate_agent::RestartBackOff;
 //! let back_off = RestartBackOff::default();
 //! let seconds: Vec<u64> = (0..4).map(|ends| back_off.delay(ends).as_secs()).collect();
 //! assert_eq!(seconds, [1, 2, 4, 8]);
@@ -54,48 +55,41 @@
 //! - `rcgen`: Generated certificates, for the network backend `tls`.
 
 mod agent;
+pub mod backend;
 mod base;
 mod context;
 pub mod csi;
+mod device_manager;
 pub mod devices;
 #[doc(hidden)]
 pub mod dns;
-mod legacy;
 mod lifecycle;
+mod logins;
 mod network;
 mod node;
 #[cfg(feature = "plugins")]
 mod plugins;
 mod pod;
 mod supervise;
-#[doc(hidden)]
-pub mod unstable;
 mod volumes;
 
+pub use agent::Agent;
 #[doc(hidden)]
 pub use agent::init;
-pub use agent::stop_pods::stop_pods;
+pub use agent::stop_pods::{stop_pods, stop_pods_within};
 pub use agent::uninstall::{check_unmounted, uninstall};
-pub use agent::{Agent, AgentBuilder};
+pub use backend::ports::Ports;
 pub use base::address::PodAddresses;
-pub use base::capacity::NodeResources;
+pub use base::capacity::{Capacity, NodeResources};
 pub use base::control_plane::{ControlPlane, StatusChange};
 pub use base::error::Error;
 pub use base::state::{AgentStatus, LeaseState, StopMode};
 pub use base::with_tokens::{CreateToken, WithTokens};
 pub use context::options::{AgentOptions, MemoryPressure};
-pub use legacy::Capacity;
-pub use lifecycle::env;
-pub use lifecycle::hooks;
-pub use lifecycle::machine;
-pub use lifecycle::machine::RestartBackOff;
-pub use lifecycle::probe;
-pub use lifecycle::status;
-pub use network::backend;
+pub use logins::CredentialProviders;
 pub use network::pod_range;
-pub use network::ports::Ports;
-pub use node::logins::CredentialProviders;
 pub use node::logs::LogOptions;
 pub use node::stats::NodePage;
 #[cfg(any(test, feature = "fuzzing"))]
 pub use pod::fuzz::tasks as fuzz_tasks;
+pub use quorate_supervisor::machine::RestartBackOff;

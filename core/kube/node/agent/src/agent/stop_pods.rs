@@ -2,12 +2,12 @@
 
 use crate::agent::workloads::{StopTasks, stop_found};
 use crate::base::pod_spec::DEFAULT_GRACE_SECONDS;
-use crate::lifecycle::machine::ContainerRecord;
 use crate::{AgentOptions, Error, network};
 use futures::future::join_all;
 use quorate_executor::{Found, Observed, SharedExecutor, TaskId};
 use quorate_seams::{Clock, Seams};
 use quorate_supervisor::journal::{Entry, Journal};
+use quorate_supervisor::machine::ContainerRecord;
 use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,6 +1,5 @@
 //! The capacity of a node, and how much of it pods may request.
 
-use crate::Capacity;
 use quorate_resources::Object;
 use quorate_resources::pod::is_extended_resource;
 use quorate_types::Quantity;
@@ -13,7 +12,32 @@ use std::path::Path;
 /// The mount point of the cgroup file systems.
 const CGROUP_ROOT: &str = "/sys/fs/cgroup";
 /// Assumed memory of a machine whose memory size cannot be read.
-pub(crate) const FALLBACK_MEMORY: i64 = 4 << 30;
+const FALLBACK_MEMORY: i64 = 4 << 30;
+
+/// The CPUs, the memory and the number of pods of a node. The default is what a node offers unless
+/// [`NodeResources::offer`] says otherwise.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Capacity {
+    /// CPU; `4` is four cores.
+    pub cpu: Quantity,
+    /// Memory in bytes.
+    pub memory: Quantity,
+    /// Maximum number of pods.
+    pub pods: u32,
+}
+
+impl Default for Capacity {
+    /// The CPUs and the memory that this process may use, including the limits of its cgroups, and
+    /// 110 pods (Kubernetes' default).
+    fn default() -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        Self {
+            cpu: Quantity::from_units(i64::try_from(cores).unwrap_or(1)),
+            memory: Quantity::from_units(memory().unwrap_or(FALLBACK_MEMORY)),
+            pods: 110,
+        }
+    }
+}
 
 /// What a node offers, and what it reserves. By default it offers the cores and the memory that this process may
 /// use, the machine's huge pages, and 110 pods.
@@ -50,15 +74,22 @@ impl NodeResources {
 
     /// The capacity and the allocatable amounts by resource name. `spare` is the memory that the
     /// node keeps free by evicting pods.
-    pub(crate) fn amounts(&self, capacity: &Capacity, spare: u64) -> (Amounts, Amounts) {
-        let pods = Quantity::from_units(capacity.pods.into());
-        let own = [("cpu", capacity.cpu), ("memory", capacity.memory), ("pods", pods)];
+    pub(crate) fn amounts(&self, spare: u64) -> (Amounts, Amounts) {
+        let machine = Capacity::default();
+        let offered = |name: &str| self.offered.get(name).copied();
+        let memory = offered("memory").unwrap_or(machine.memory);
+        let pods = offered("pods").map_or(machine.pods.into(), |pods| pods.units());
+        let own = [
+            ("cpu", offered("cpu").unwrap_or(machine.cpu)),
+            ("memory", memory),
+            ("pods", Quantity::from_units(pods.clamp(0, u32::MAX.into()))),
+        ];
         let own = own.map(|(name, amount)| (name.to_owned(), amount));
         let all: Amounts = self.offered.clone().into_iter().chain(own).collect();
         let mut reserved = self.reserved.clone();
         // If the application has set the memory capacity itself, the eviction threshold is not
         // deducted from it.
-        if capacity.memory == Capacity::default().memory {
+        if memory == machine.memory {
             let spare = Quantity::from_units(i64::try_from(spare).unwrap_or(i64::MAX));
             let memory = reserved.entry("memory".to_owned()).or_insert(Quantity::ZERO);
             *memory = memory.plus(spare);
@@ -108,7 +139,7 @@ pub(crate) fn taken_by_huge_pages(pages: Quantity, node: Quantity, machine: Quan
 }
 
 /// The memory in bytes that this process may use.
-pub(crate) fn memory() -> Option<i64> {
+fn memory() -> Option<i64> {
     let total = machine_memory()?;
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     Some(limit(Path::new(CGROUP_ROOT), &groups).map_or(total, |limit| limit.min(total)))
@@ -186,12 +217,17 @@ mod tests {
         let resources = NodeResources::default()
             .reserve("cpu", quantity("500m"))
             .offer("example.com/gpu", quantity("2"));
-        let given = Capacity { cpu: quantity("2"), memory: quantity("1Gi"), pods: 7 };
-        let (all, left) = resources.amounts(&given, 100 << 20);
+        let given = resources
+            .clone()
+            .offer("cpu", quantity("2"))
+            .offer("memory", quantity("1Gi"))
+            .offer("pods", quantity("7"));
+        let (all, left) = given.amounts(100 << 20);
         assert_eq!((all["cpu"], left["cpu"]), (quantity("2"), quantity("1500m")));
         assert_eq!((left["memory"], left["pods"]), (quantity("1Gi"), quantity("7")));
         assert_eq!(left["example.com/gpu"], quantity("2"));
-        let (all, left) = resources.amounts(&machine, 100 << 20);
+        let (all, left) = resources.amounts(100 << 20);
+        assert_eq!((all["cpu"], all["memory"]), (machine.cpu, machine.memory));
         assert_eq!(all["memory"].minus(left["memory"]), quantity("100Mi"));
     }
 }

@@ -6,11 +6,11 @@
 
 use crate::ControlPlane;
 use crate::base::object::new_object;
-use crate::lifecycle::machine::PodRecord;
 use crate::lifecycle::status::ContainerEvent;
 use quorate_reconcile::{EventBuilder, EventSeries};
 use quorate_resources::{Error, Object, timestamp};
 use quorate_seams::WallTime;
+use quorate_supervisor::machine::PodRecord;
 use quorate_supervisor::message::printable;
 use quorate_types::{GroupKind, ObjectKey, Uid};
 use std::sync::Arc;

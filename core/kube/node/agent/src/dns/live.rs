@@ -26,7 +26,7 @@ impl LiveZone {
     /// Like [`LiveZone::follow`], for a cache that may not have synced. Until it has, the names are the last known
     /// ones. Without those, queries for names of the cluster fail with SERVFAIL.
     #[must_use]
-    pub fn follow_syncing(cache: SyncingCache, last_known: Option<Zone>) -> Self {
+    pub(crate) fn follow_syncing(cache: SyncingCache, last_known: Option<Zone>) -> Self {
         if let Some(cache) = cache.get() {
             return Self::follow(cache);
         }
@@ -48,7 +48,7 @@ impl LiveZone {
     }
 
     /// Calls `look` with the current zone, which is locked for reading meanwhile.
-    pub fn with<T>(&self, look: impl FnOnce(&Zone) -> T) -> T {
+    pub(crate) fn with<T>(&self, look: impl FnOnce(&Zone) -> T) -> T {
         look(&self.shared.zone.read())
     }
 }

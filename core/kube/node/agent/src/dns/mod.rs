@@ -9,7 +9,7 @@
 //!                            └─ other names ── the machine's own resolvers
 //! ```
 //!
-//! Invariants: responses depend on the [`Zone`] alone, and updating a zone with the changes of the cache gives the same
+//! Invariants: responses depend on the zone alone, and updating a zone with the changes of the cache gives the same
 //! zone as reading it anew. No packet makes the server panic or use more than a fixed amount of memory. Queries for
 //! names in the cluster's domain are never forwarded.
 //!
@@ -29,7 +29,6 @@
 
 mod answers;
 mod custom;
-mod legacy;
 mod live;
 mod resolv_conf;
 mod respond;
@@ -38,7 +37,7 @@ mod upstream;
 mod zone;
 
 pub use live::LiveZone;
-pub use resolv_conf::ResolvConf;
+pub(crate) use resolv_conf::ResolvConf;
 pub use server::{DnsOptions, DnsServer};
 pub use upstream::Upstreams;
-pub use zone::{DOMAIN, Zone};
+pub(crate) use zone::{DOMAIN, Zone};

@@ -4,19 +4,19 @@ use std::fmt;
 
 /// The settings of a resolver, as in resolv.conf(5).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ResolvConf {
+pub(crate) struct ResolvConf {
     /// Addresses of name servers, in the order in which they are tried.
-    pub nameservers: Vec<String>,
+    pub(crate) nameservers: Vec<String>,
     /// Search domains, appended to short names.
-    pub searches: Vec<String>,
+    pub(crate) searches: Vec<String>,
     /// Options such as `ndots:5`.
-    pub options: Vec<String>,
+    pub(crate) options: Vec<String>,
 }
 
 impl ResolvConf {
     /// Parses the text of a `resolv.conf`. Unknown keywords are ignored.
     #[must_use]
-    pub fn parse(text: &str) -> Self {
+    pub(crate) fn parse(text: &str) -> Self {
         let mut read = Self::default();
         for line in text.lines() {
             let line = line.split(['#', ';']).next().unwrap_or_default();

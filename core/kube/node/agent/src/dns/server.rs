@@ -60,7 +60,7 @@ impl DnsOptions {
 
     /// The port to which clients send, if the kernel redirects it to the server's. The server forwards no query there.
     #[must_use]
-    pub fn public_port(self, port: u16) -> Self {
+    pub(crate) fn public_port(self, port: u16) -> Self {
         Self { public_port: Some(port), ..self }
     }
 }

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 /// The DNS domain of every cluster.
-pub const DOMAIN: &str = "cluster.local";
+pub(crate) const DOMAIN: &str = "cluster.local";
 /// The label of an EndpointSlice that names its Service.
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
 /// Longest label of a DNS name.
@@ -23,7 +23,7 @@ const MAX_LABEL_BYTES: usize = 63;
 
 /// All DNS names of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Zone {
+pub(crate) struct Zone {
     /// Services by namespace and name.
     services: BTreeMap<String, BTreeMap<String, Entry>>,
     /// The name of the Service to which each EndpointSlice belongs.
@@ -79,7 +79,7 @@ struct Named {
 impl Zone {
     /// Builds the zone from a snapshot.
     #[must_use]
-    pub fn read(snapshot: &Snapshot) -> Self {
+    pub(crate) fn read(snapshot: &Snapshot) -> Self {
         let mut zone = Self::default();
         for kind in [Service::group_kind(), EndpointSlice::group_kind()] {
             for object in snapshot.objects(&kind) {
@@ -99,28 +99,26 @@ impl Zone {
 
     /// Whether the zone depends on all objects of a kind. See also [`Zone::depends_on_object`].
     #[must_use]
-    pub fn depends_on(kind: &GroupKind) -> bool {
+    pub(crate) fn depends_on(kind: &GroupKind) -> bool {
         [Service::group_kind(), EndpointSlice::group_kind()].contains(kind)
     }
 
     /// Whether the zone depends on an object: a Service, an EndpointSlice, or the ConfigMap `coredns-custom` in
     /// `kube-system`.
     #[must_use]
-    #[doc(hidden)]
-    pub fn depends_on_object(kind: &GroupKind, key: &ObjectKey) -> bool {
+    pub(crate) fn depends_on_object(kind: &GroupKind, key: &ObjectKey) -> bool {
         is_custom(kind, key) || Self::depends_on(kind)
     }
 
     /// The parts of the ConfigMap `coredns-custom` that have no effect, each with its key, its line and the reason.
     #[must_use]
-    #[doc(hidden)]
-    pub fn warnings(&self) -> &[String] {
+    pub(crate) fn warnings(&self) -> &[String] {
         &self.custom.warnings
     }
 
     /// Applies the state of one object in a snapshot, if the zone depends on it. The result equals a zone built by
     /// [`Zone::read`] from that snapshot.
-    pub fn update(&mut self, snapshot: &Snapshot, kind: &GroupKind, key: &ObjectKey) {
+    pub(crate) fn update(&mut self, snapshot: &Snapshot, kind: &GroupKind, key: &ObjectKey) {
         if *kind == Service::group_kind() {
             let service = snapshot.get::<Service>(key);
             self.set_service(key, service.and_then(|it| published(it.spec.as_ref()?)));

@@ -1,11 +1,11 @@
 //! Fuzzing of journal records: a record that can be parsed survives a round trip, and the agent can
 //! continue from it.
 
-use crate::lifecycle::machine::{
-    ContainerPlan, History, Observation, PodPlan, PodRecord, RestartBackOff, decide,
-};
 use quorate_executor::Observed;
 use quorate_seams::Monotonic;
+use quorate_supervisor::machine::{
+    ContainerPlan, History, Observation, PodPlan, PodRecord, RestartBackOff, decide,
+};
 use std::time::Duration;
 
 /// Parses a record, and checks decisions about its pod, both kept and deleted.

@@ -4,17 +4,16 @@
 //! container, but it repeats a `preStop` hook that was in progress.
 
 use crate::base::gate::Gate;
-use crate::lifecycle::probe::{Subject, execute, read_handler};
+use crate::lifecycle::probe::read_handler;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use quorate_executor::{Stop, signal_number};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, LifecycleHandler};
 use quorate_seams::{SharedClock, timeout};
+use quorate_supervisor::hooks::{Hook, Hooks};
+use quorate_supervisor::probe::{Subject, execute};
 use quorate_types::{ContextError, ErrorContext};
 use std::time::Duration;
-
-#[doc(inline)]
-pub use quorate_supervisor::hooks::{Hook, Hooks};
 
 /// Minimum grace period that a container gets after its `preStop` hook, as with a kubelet.
 const MIN_GRACE: Duration = Duration::from_secs(2);
@@ -110,9 +109,9 @@ impl GracefulStop {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::probe::ProbeAction;
     use quorate_executor::TaskId;
     use quorate_seams::ManualClock;
+    use quorate_supervisor::probe::ProbeAction;
     use quorate_types::Uid;
     use serde_json::{Value, json};
     use std::net::Ipv4Addr;

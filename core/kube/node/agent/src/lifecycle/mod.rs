@@ -1,12 +1,12 @@
-//! The life of one pod: what to do next, its probes and hooks, and what is recorded and reported of it.
+//! The life of one pod: its environment, its probes and hooks, and what is recorded and reported of it. The state
+//! machine that decides what the pod does next is [`quorate_supervisor::machine`].
 
 pub(crate) mod crash_guard;
-pub mod env;
+pub(crate) mod env;
 #[cfg(test)]
 pub(crate) mod fuzz;
-pub mod hooks;
-pub mod machine;
-pub mod probe;
+pub(crate) mod hooks;
+pub(crate) mod probe;
 pub(crate) mod requirements;
-pub mod status;
+pub(crate) mod status;
 pub(crate) mod status_manager;

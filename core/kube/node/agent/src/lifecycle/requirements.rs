@@ -1,8 +1,8 @@
 //! Converts a container's requests and limits between the API's form and the journal's.
 
-use super::machine::Requirements;
 use quorate_kinds::k8s_openapi::api::core::v1::ResourceRequirements;
 use quorate_kinds::k8s_openapi::apimachinery::pkg::api::resource::Quantity as Text;
+use quorate_supervisor::machine::Requirements;
 use std::collections::BTreeMap;
 
 pub(crate) fn from_api(resources: Option<&ResourceRequirements>) -> Requirements {

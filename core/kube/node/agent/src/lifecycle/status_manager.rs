@@ -13,7 +13,6 @@
 
 use crate::base::control_plane::if_found;
 use crate::base::object::{is_on, part_of};
-use crate::lifecycle::machine::PodRecord;
 use crate::lifecycle::status::{is_terminal, merge_conditions};
 use crate::{ControlPlane, StatusChange};
 use quorate_kinds::Pod;
@@ -22,6 +21,7 @@ use quorate_reconcile::{Backoff, SyncingCache};
 use quorate_resources::{Error, Kind, Object};
 use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
+use quorate_supervisor::machine::PodRecord;
 use quorate_types::{ObjectKey, Uid};
 use std::collections::BTreeMap;
 use std::sync::Arc;

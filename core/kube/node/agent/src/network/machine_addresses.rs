@@ -9,19 +9,23 @@ use std::net::IpAddr;
 use std::path::Path;
 
 /// An empty file in the directory of a node that answers at all addresses by default. Nodes that release 0.3 or an
-/// earlier one has created lack it, so that an upgrade opens nothing.
+/// earlier one has created lack it, so that an upgrade opens nothing and moves no tunnel.
 const ALL_BY_DEFAULT: &str = "nodeports-on-all-addresses";
 
-/// The settings for them.
-#[derive(Debug, Default)]
+/// The node's external addresses, and the addresses of its node ports.
+#[derive(Debug)]
 pub(crate) struct MachineAddresses {
     pub(crate) external: BTreeSet<IpAddr>,
-    /// The default for these, unless the node is of an earlier release: its tunnels must stay where they are.
-    pub(crate) advertised: Option<IpAddr>,
     pub(crate) node_ports: Option<NodePortAddresses>,
 }
 
 impl MachineAddresses {
+    /// The addresses that the options give, without defaults.
+    pub(crate) fn new(options: &AgentOptions) -> Self {
+        let external = options.external_ips.iter().copied().collect();
+        Self { external, node_ports: options.node_port_addresses.clone() }
+    }
+
     /// Gives the node with this directory the defaults of a new node, whatever network its pods have now or later.
     pub(crate) fn mark_new(disk: &dyn Disk, dir: &Path) {
         let file = dir.join(ALL_BY_DEFAULT);
@@ -37,7 +41,7 @@ impl MachineAddresses {
             return;
         }
         if self.external.is_empty() {
-            self.external.extend(self.advertised);
+            self.external.extend(options.default_external_ip);
         }
         if self.node_ports.is_none() {
             self.node_ports = Some(NodePortAddresses::all());

@@ -3,7 +3,6 @@
 //! machines and the rules of NetworkPolicies. [`dns`] serves the names of Services, and [`check`] finds
 //! out whether all this works.
 
-pub mod backend;
 mod backends;
 pub(crate) mod check;
 pub(crate) mod dns;
@@ -18,7 +17,6 @@ mod mode;
 mod plain_routes;
 pub mod pod_range;
 mod policies;
-pub(crate) mod ports;
 pub(crate) mod record;
 mod sockets;
 

@@ -6,8 +6,8 @@
 //! Invariants: both nodes decide alike, because they read the same two links. A node opens no port for tunnels until a
 //! peer needs one.
 
-use super::backend::{HostGateway, PeerNode};
 use super::backends::{BACKEND_DATA, backend_data_of};
+use crate::backend::{HostGateway, PeerNode};
 use quorate_executor::record;
 use quorate_pod_network::{HostAddress, Subnet};
 use quorate_resources::Object;

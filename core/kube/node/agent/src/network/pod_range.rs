@@ -8,10 +8,6 @@ use quorate_resources::{Error, Kind, ObjectKey, Objects, Selector};
 use quorate_seams::spawn_blocking;
 use quorate_types::ContextError;
 
-/// The reason why private addresses have to wait.
-const SERVERS_TOO_OLD: &str = "a server does not respond or runs a release that supports loopback addresses only: upgrade \
-                     all servers, then restart them";
-
 /// The privileges that network namespaces for pods require.
 const PRIVILEGES_MISSING: &str = "pod networks require root, or CAP_NET_ADMIN and CAP_SYS_ADMIN";
 
@@ -56,27 +52,14 @@ pub struct PodRange {
 }
 
 impl PodRange {
-    /// Chooses the range, and moves objects that have addresses of another one.
-    pub async fn settle(
-        objects: &Objects,
-        loopback: ClusterRange,
-        own: PodNetworks,
-        users: AddressUsers,
-        servers_support_private: impl Future<Output = bool>,
-    ) -> Result<Self, Error> {
-        let chosen = CidrOptions::default();
-        Self::settle_with(objects, loopback, own, users, &chosen, servers_support_private).await
-    }
-
-    /// Like [`Self::settle`], with ranges that a new cluster gets in place of the default ones, and an existing one
-    /// besides them.
+    /// Chooses the range, and moves objects that have addresses of another one. A new cluster gets the `chosen` ranges
+    /// in place of the default ones, and an existing cluster gets them besides its ranges.
     pub async fn settle_with(
         objects: &Objects,
         loopback: ClusterRange,
         own: PodNetworks,
         users: AddressUsers,
         chosen: &CidrOptions,
-        servers_support_private: impl Future<Output = bool>,
     ) -> Result<Self, Error> {
         chosen.check().map_err(rejected)?;
         let mut is_fixed = DeclaredCidrs::load(objects).await?.is_fixed();
@@ -94,9 +77,7 @@ impl PodRange {
         }
         let (range, refused) = match is_fixed {
             true => (loopback, None),
-            false => {
-                Self::default_range(objects, loopback, own, users, servers_support_private).await?
-            }
+            false => Self::default_range(objects, loopback, own, users).await?,
         };
         if !chosen.is_empty() {
             // Whoever has chosen the ranges does not know the objects that hold them.
@@ -130,12 +111,11 @@ impl PodRange {
         loopback: ClusterRange,
         own: PodNetworks,
         users: AddressUsers,
-        servers_support_private: impl Future<Output = bool>,
     ) -> Result<(ClusterRange, Option<String>), Error> {
         let agreed = AgreedRange::read(objects.store()).await?.get();
         let agreed = agreed.filter(|range| !range.is_loopback() && range.loopback() == loopback);
         let mut wanted = agreed.into_iter().chain(loopback.private());
-        let mut found = match (own, users) {
+        let found = match (own, users) {
             (PodNetworks::Never, _) => Ok(loopback),
             (_, AddressUsers::Nodes) => {
                 let ranges: Vec<ClusterRange> = wanted.collect();
@@ -153,10 +133,6 @@ impl PodRange {
             _ if agreed.is_none() => first_vacant(wanted),
             _ => wanted.next().ok_or_else(String::new),
         };
-        let begins = agreed.is_none() && found.as_ref().is_ok_and(|range| !range.is_loopback());
-        if begins && !servers_support_private.await {
-            found = Err(SERVERS_TOO_OLD.to_owned());
-        }
         let (range, refused) = found.map_or_else(|it| (loopback, Some(it)), |range| (range, None));
         match &refused {
             Some(reason) if own == PodNetworks::Always => {
@@ -271,19 +247,15 @@ mod tests {
     use std::sync::Arc;
 
     #[tokio::test]
-    async fn private_addresses_are_agreed_once_every_member_knows_them() {
+    async fn private_addresses_are_agreed_in_the_store() {
         let seams = Seams::system();
         let store: SharedStore = MemoryStore::new(seams.clock.clone());
         let objects = Objects::new(store.clone(), Arc::new(quorate_kinds::registry()), seams);
         let loopback = ClusterRange::new(20);
-        let settle = async |supported| {
-            let (own, users) = (PodNetworks::Always, AddressUsers::Others);
-            PodRange::settle(&objects, loopback, own, users, async { supported }).await.unwrap()
-        };
-        let before = settle(false).await;
-        assert_eq!((before.range, before.refused.as_deref()), (loopback, Some(SERVERS_TOO_OLD)));
+        let (own, users) = (PodNetworks::Always, AddressUsers::Others);
         assert_eq!(AgreedRange::read(&store).await.unwrap().get(), None);
-        let after = settle(true).await;
+        let chosen = CidrOptions::default();
+        let after = PodRange::settle_with(&objects, loopback, own, users, &chosen).await.unwrap();
         assert!(!after.range.is_loopback() && after.refused.is_none(), "{after:?}");
         assert_eq!(AgreedRange::read(&store).await.unwrap().get(), Some(after.range));
     }

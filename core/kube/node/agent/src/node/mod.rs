@@ -3,7 +3,6 @@
 pub(crate) mod admission;
 pub(crate) mod eviction;
 pub(crate) mod images;
-pub(crate) mod logins;
 pub(crate) mod logs;
 mod machine_usage;
 pub(crate) mod node_status;

@@ -1,7 +1,8 @@
 //! A device plugin behind a socket.
 
 use super::{MAX_MESSAGE_BYTES, Plugins, call, messages, start};
-use crate::devices::{Allocation, Device, DeviceManager, DevicePlugin, Result};
+use crate::device_manager::DeviceManager;
+use crate::devices::{Allocation, Device, DevicePlugin, Result};
 use quorate_executor::{DeviceNode, Mount};
 use quorate_macros::async_impl;
 use quorate_seams::spawn;

@@ -16,7 +16,7 @@ mod registry;
 use crate::base::error::BoxError;
 use crate::context::NodeContext;
 use crate::context::pod_manager::PodManager;
-use crate::devices::DeviceManager;
+use crate::device_manager::DeviceManager;
 use crate::volumes::Drivers;
 use prost::Message;
 use quorate_seams::Task;

@@ -8,14 +8,14 @@ use super::unsupported_fields::{unforwarded_ports, unsupported_fields, unsupport
 use super::{PodUpdate, PodWorker};
 use crate::base::error::BoxError;
 use crate::lifecycle::hooks::{GracefulStop, StopOutcome};
-use crate::lifecycle::machine::{Action, RestartPolicy, StopRequest};
-use crate::lifecycle::probe::{ProbeReport, Subject, Verdict};
 use crate::lifecycle::status::ContainerEvent;
 use crate::volumes::remains::{self, Logs};
 use quorate_executor::{Capabilities, Stop, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_resources::DeleteOptions;
 use quorate_supervisor::journal::{Entry, Launch};
+use quorate_supervisor::machine::{Action, RestartPolicy, StopRequest};
+use quorate_supervisor::probe::{ProbeReport, Subject, Verdict};
 use quorate_types::GroupKind;
 use std::borrow::Cow;
 use std::net::Ipv4Addr;

@@ -1,10 +1,10 @@
 //! Fails a new pod that the node does not admit.
 
 use super::{PodUpdate, PodWorker};
-use crate::lifecycle::machine::Eviction;
 use crate::lifecycle::status::REJECTED;
 use crate::node::admission::{Rejection, belongs_to_node};
 use quorate_seams::timeout;
+use quorate_supervisor::machine::Eviction;
 use std::time::Duration;
 
 /// How long to wait for the current Node object.

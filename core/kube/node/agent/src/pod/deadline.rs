@@ -1,9 +1,9 @@
 //! The deadline of a pod (`activeDeadlineSeconds`).
 
 use super::PodWorker;
-use crate::lifecycle::machine::{Eviction, is_over};
 use crate::lifecycle::status::{ContainerEvent, DEADLINE_EXCEEDED};
 use quorate_seams::Monotonic;
+use quorate_supervisor::machine::{Eviction, is_over};
 use std::time::Duration;
 
 impl PodWorker {

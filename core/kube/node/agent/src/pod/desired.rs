@@ -2,12 +2,12 @@
 
 use super::plan::{read_ephemeral, read_plan};
 use crate::base::pod_spec::grace_seconds;
-use crate::lifecycle::hooks::Hooks;
-use crate::lifecycle::machine::{ContainerPlan, PodPlan};
 use crate::volumes::without_api_access;
 use quorate_executor::Capabilities;
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_resources::Object;
+use quorate_supervisor::hooks::Hooks;
+use quorate_supervisor::machine::{ContainerPlan, PodPlan};
 use quorate_supervisor::message::printable;
 use quorate_types::ContextError;
 use std::sync::Arc;

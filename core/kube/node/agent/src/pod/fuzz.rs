@@ -7,9 +7,8 @@ use super::pull::pull;
 use super::resources::{cpu_request, limits_in, oom_score};
 use super::security::security;
 use crate::base::pod_spec::{grace_seconds, host_name};
-use crate::lifecycle::env::{CONTAINER_BYTES, Data, Facts, Sources, resolve, secret_values};
-use crate::lifecycle::machine::{
-    Action, History, Observation, PodRecord, RestartBackOff, StartFailure, decide_with,
+use crate::lifecycle::env::{
+    CONTAINER_BYTES, Data, EnvFiles, Facts, Sources, resolve, secret_values,
 };
 use crate::lifecycle::status::{
     View, add_details, apply_readiness_gates, pod_status, truncate_messages,
@@ -19,6 +18,9 @@ use quorate_executor::{Capabilities, Observed, Started};
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodStatus};
 use quorate_resources::{Object, Registry};
 use quorate_seams::Monotonic;
+use quorate_supervisor::machine::{
+    Action, History, Observation, PodRecord, RestartBackOff, StartFailure, decide_with,
+};
 use quorate_supervisor::message::{MAX_BYTES, redact};
 use quorate_types::{ContextError, GroupKind, Quantity, Uid};
 use std::net::{IpAddr, Ipv4Addr};
@@ -115,7 +117,7 @@ fn start(pod: &Pod, name: &str) -> Result<(), ContextError> {
     };
     let (cpu, memory) = (Quantity::from_units(4), Quantity::from_units(1 << 30));
     let facts = Facts { node: "node".to_owned(), host_ip: ADDRESS, pod_ip: ADDRESS, cpu, memory };
-    let resolved = resolve(pod, &container, &facts, &AnySources)
+    let resolved = resolve(pod, &container, &facts, &AnySources, &EnvFiles::new())
         .map_err(|it| failed(ContextError::wrap(it)))?;
     let variables = resolved.env.iter().flat_map(|(name, value)| [name, value]);
     let texts = variables.chain(&resolved.command).chain(&resolved.args);

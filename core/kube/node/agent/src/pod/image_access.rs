@@ -4,8 +4,8 @@
 //! may only have waited for that of another pod.
 
 use super::start::ContainerStart;
-use crate::node::logins::pull_records::{PullRecord, PullRecords};
-use crate::node::logins::repository;
+use crate::logins::pull_records::{PullRecord, PullRecords};
+use crate::logins::repository;
 use quorate_executor::{Error, Pull, PullPolicy, SharedExecutor, TaskConfig};
 use quorate_types::{GroupKind, ObjectKey};
 use std::io;

@@ -8,11 +8,11 @@ use super::span;
 use super::start::{ContainerStart, StartOutcome};
 use crate::base::error::BoxError;
 use crate::lifecycle::env::CachedSources;
-use crate::lifecycle::machine::PULL_FAILED;
 use crate::lifecycle::status::ContainerEvent;
 use crate::volumes::ImageVolumes;
 use quorate_executor::{Pull, PullPolicy, SharedExecutor, TaskConfig};
 use quorate_kinds::k8s_openapi::api::core::v1::{ImageVolumeSource, PodSpec};
+use quorate_supervisor::machine::PULL_FAILED;
 use tracing::Instrument;
 
 impl ContainerStart {

@@ -3,11 +3,11 @@
 use super::start::{ContainerStart, StartOutcome, cancelled};
 use crate::lifecycle::crash_guard::{PodGuard, SET_ASIDE, Work};
 use crate::lifecycle::hooks::{GracefulStop, PreStop, StopOutcome};
-use crate::lifecycle::machine::StartFailure;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use quorate_executor::TaskId;
+use quorate_supervisor::machine::StartFailure;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, watch};

@@ -4,14 +4,14 @@ use super::containers::of_ephemeral;
 use super::security::security;
 use crate::base::pod_spec::{MAX_CONTAINERS, grace_seconds};
 use crate::lifecycle::hooks::read_hooks;
-use crate::lifecycle::machine::{
-    ContainerPlan, ContainerRestartPolicies, ContainerRestartPolicy, ExitCodes, PodPlan,
-    RestartAction, RestartPolicy,
-};
 use crate::lifecycle::probe::read_probes;
 use crate::volumes;
 use quorate_executor::{Capabilities, Security};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
+use quorate_supervisor::machine::{
+    ContainerPlan, ContainerRestartPolicies, ContainerRestartPolicy, ExitCodes, PodPlan,
+    RestartAction, RestartPolicy,
+};
 use quorate_supervisor::message::printable;
 use quorate_types::ContextError;
 use std::path::Path;

@@ -3,8 +3,8 @@
 
 use super::PodWorker;
 use super::containers::find;
-use crate::lifecycle::machine::PodPlan;
 use quorate_executor::Stop;
+use quorate_supervisor::machine::PodPlan;
 use std::borrow::Cow;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! When a container's image is pulled, and with which credentials.
 
 use crate::lifecycle::env::Sources;
-use crate::node::logins::docker_config::{self, DOCKERCFG};
+use crate::logins::docker_config::{self, DOCKERCFG};
 use quorate_executor::{Login, Pull, PullPolicy};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, PodSpec};
 use std::collections::BTreeSet;

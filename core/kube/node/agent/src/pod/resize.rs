@@ -12,7 +12,6 @@ use super::containers::find;
 use super::resources::{cpu_request_in, limits_in};
 use crate::base::error::BoxError;
 use crate::base::pod_resources::{has_resources, pod_resources};
-use crate::lifecycle::machine::{History, Requirements, is_over};
 use crate::lifecycle::requirements;
 use crate::lifecycle::status::{
     ContainerEvent, RESIZE_IN_PROGRESS, RESIZE_PENDING, View, keep_times, true_condition,
@@ -22,6 +21,7 @@ use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodCondition, Po
 use quorate_resources::Object;
 use quorate_resources::pod::PendingResize;
 use quorate_seams::Monotonic;
+use quorate_supervisor::machine::{History, Requirements, is_over};
 use quorate_types::ContextError;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;

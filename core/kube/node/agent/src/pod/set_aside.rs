@@ -3,9 +3,9 @@
 
 use super::PodWorker;
 use crate::lifecycle::crash_guard::SET_ASIDE;
-use crate::lifecycle::machine::is_over;
 use crate::lifecycle::status::{SET_ASIDE_CONDITION, keep_times, true_condition};
 use quorate_kinds::k8s_openapi::api::core::v1::PodStatus;
+use quorate_supervisor::machine::is_over;
 
 impl PodWorker {
     /// Follows the verdict of the pod's guard.

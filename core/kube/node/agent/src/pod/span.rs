@@ -5,8 +5,8 @@
 
 use super::PodWorker;
 use super::start::StartOutcome;
-use crate::lifecycle::machine::Action;
 use quorate_executor::{Stop, TaskId};
+use quorate_supervisor::machine::Action;
 use tracing::field::Empty;
 use tracing::{Span, debug_span};
 

@@ -27,13 +27,10 @@ use crate::base::gate::Gate;
 use crate::base::pod_logs;
 use crate::base::pod_spec::{host_name, on_host_network};
 use crate::context::NodeContext;
-use crate::lifecycle::env::{CachedSources, resolve_with};
-use crate::lifecycle::hooks::Hook;
-use crate::lifecycle::machine::{PULL_FAILED, StartFailure};
-use crate::lifecycle::probe::Subject;
+use crate::lifecycle::env::{CachedSources, resolve};
 use crate::lifecycle::status::{ContainerEvent, is_terminal};
+use crate::logins::docker_config;
 use crate::network::dns;
-use crate::node::logins::docker_config;
 use crate::volumes::env_files;
 use quorate_executor::{
     Console, Error, Login, Pull, PullPolicy, SeLinux, SharedExecutor, Started, Stop, TaskConfig,
@@ -42,7 +39,10 @@ use quorate_executor::{
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use quorate_kinds::restore::{HELD, UNCONFIRMED};
 use quorate_seams::spawn_blocking;
+use quorate_supervisor::hooks::Hook;
 use quorate_supervisor::journal::Launch;
+use quorate_supervisor::machine::{PULL_FAILED, StartFailure};
+use quorate_supervisor::probe::Subject;
 use quorate_types::{ContextError, ErrorContext, GroupKind, ObjectKey};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -376,7 +376,7 @@ impl ContainerStart {
         enforceable(spec, container, self.executor.capabilities())?;
         let facts = self.node.facts(self.pod_ip);
         let files = env_files(self.node.pod_dir(&self.task.pod), spec, container).await?;
-        let resolved = resolve_with(&self.pod, container, &facts, &sources, &files)?;
+        let resolved = resolve(&self.pod, container, &facts, &sources, &files)?;
         drop(files);
         let image = container.image.clone().unwrap_or_default();
         let mut task = TaskConfig::new(self.task.clone(), image, self.node.pod_dir(&self.task.pod));

@@ -5,7 +5,6 @@
 //! Invariant: the pod is evicted unless its client stays until the output has ended.
 
 use crate::context::pod_manager::PodManager;
-use crate::lifecycle::machine::{Eviction, StartFailure};
 use futures::channel::{mpsc, oneshot};
 use futures::{SinkExt, StreamExt, TryFutureExt, stream};
 use quorate_executor::{
@@ -14,6 +13,7 @@ use quorate_executor::{
 use quorate_kinds::Pod;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, Task, spawn, timeout};
+use quorate_supervisor::machine::{Eviction, StartFailure};
 use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::io;

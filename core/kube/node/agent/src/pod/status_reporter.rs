@@ -1,13 +1,13 @@
 //! Decides whether the status of a pod has to be written.
 
 use crate::context::NodeContext;
-use crate::lifecycle::machine::ContainerPlan;
 use crate::lifecycle::status::{
     View, add_details, apply_readiness_gates, container_events, ephemeral_statuses,
     merge_conditions, pod_status, truncate_messages,
 };
 use quorate_kinds::k8s_openapi::api::core::v1::{Pod, PodStatus};
 use quorate_seams::Monotonic;
+use quorate_supervisor::machine::ContainerPlan;
 use std::time::Duration;
 
 /// How long the first report waits for containers that are being started. If they are running by

@@ -5,13 +5,13 @@
 use super::containers::find;
 use super::managed_files::termination_log;
 use crate::context::NodeContext;
-use crate::lifecycle::machine::PodRecord;
 use crate::node::logs::{LogOptions, select};
 use crate::volumes::remains::MAX_MESSAGE_BYTES;
 use crate::volumes::{find_file, read_start};
 use quorate_executor::TaskId;
 use quorate_kinds::k8s_openapi::api::core::v1::{ContainerState, Pod, PodStatus};
 use quorate_seams::spawn_blocking;
+use quorate_supervisor::machine::PodRecord;
 use std::collections::BTreeMap;
 use std::path::Path;
 

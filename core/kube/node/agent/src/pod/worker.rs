@@ -18,10 +18,6 @@ use crate::base::pod_spec::{MAX_CONTAINERS, on_host_network};
 use crate::context::NodeContext;
 use crate::context::pod_manager::{Changed, PodSignal};
 use crate::lifecycle::crash_guard::{PodGuard, RETRY, Work};
-use crate::lifecycle::machine::{
-    Action, Decision, History, Notes, Observation, PULL_FAILED, PodRecord, StartFailure,
-    decide_with, is_over,
-};
 use crate::lifecycle::status::{View, catch_up, is_terminal};
 use futures::FutureExt;
 use quorate_executor::{SharedExecutor, TaskId};
@@ -30,6 +26,10 @@ use quorate_resources::Object;
 use quorate_seams::{Monotonic, bug, timeout};
 use quorate_supervisor::container_statuses::ContainerStatuses;
 use quorate_supervisor::journal::Entry;
+use quorate_supervisor::machine::{
+    Action, Decision, History, Notes, Observation, PULL_FAILED, PodRecord, StartFailure,
+    decide_with, is_over,
+};
 use quorate_supervisor::message::printable;
 use quorate_supervisor::retry::RetryBackoff;
 use std::sync::Arc;

@@ -9,7 +9,6 @@ use crate::base::object::is_on;
 use crate::base::pod_spec::grace_seconds;
 use crate::context::NodeContext;
 use crate::context::pod_manager::{PodManager, PodSignal};
-use crate::lifecycle::machine::{Notes, PodRecord};
 use crate::lifecycle::status::{ContainerEvent, catch_up, eviction_of, record_from_status};
 use crate::node::admission::Admission;
 use crate::pod::{Managers, PodUpdate, WorkerConfig, keep};
@@ -24,6 +23,7 @@ use quorate_reconcile::{Backoff, Cache, CacheChange, Subscription, Update, index
 use quorate_resources::Object;
 use quorate_seams::{Task, TaskSet, bug, spawn, timeout};
 use quorate_supervisor::journal::Entry;
+use quorate_supervisor::machine::{Notes, PodRecord};
 use quorate_types::{GroupKind, ObjectKey, Uid};
 use serde_json::Value;
 use std::cmp::Reverse;

@@ -334,7 +334,7 @@ mod tests {
         let metadata = json!({"name": "web", "labels": {"app": "web", "tier": "a\"b"}});
         let spec = json!({"containers": [{"name": "main"}], "volumes": [volume], "securityContext": context});
         let pod: Pod = serde_json::from_value(json!({"metadata": metadata, "spec": spec})).unwrap();
-        let facts = Facts { cpu: Quantity::from_units(2), ..crate::env::tests::facts() };
+        let facts = Facts { cpu: Quantity::from_units(2), ..crate::lifecycle::env::tests::facts() };
         let given = [PathBuf::from("/srv")];
         let at = VolumeContext {
             pod: &pod,

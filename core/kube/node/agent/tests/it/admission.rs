@@ -1,7 +1,7 @@
 //! Which new pods a node accepts.
 
 use crate::world::{NODE, World, key, owned_by, task, with_fields, with_main};
-use quorate_agent::{NodeResources, StopMode};
+use quorate_agent::{AgentOptions, NodeResources, StopMode};
 use quorate_executor::Sysctl;
 use quorate_reconcile::Snapshot;
 use quorate_types::{GroupKind, ObjectKey};
@@ -105,10 +105,13 @@ async fn a_smaller_node_keeps_its_pods_and_takes_those_of_daemon_sets() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn allowed_sysctls_reach_the_executor() {
     let world = World::new().await;
-    let builder = || world.builder(world.options());
-    let error = builder().allowed_unsafe_sysctls(["vm.*"]).start().await.unwrap_err().to_string();
+    let allowing = |pattern: &str| AgentOptions {
+        allowed_unsafe_sysctls: vec![pattern.to_owned()],
+        ..world.options()
+    };
+    let error = world.try_agent(allowing("vm.*")).await.unwrap_err().to_string();
     assert!(error.contains("\"vm.*\" is not known to be namespaced"), "{error}");
-    let _agent = builder().allowed_unsafe_sysctls(["kernel.msg*"]).start().await.unwrap();
+    let _agent = world.agent_with(allowing("kernel.msg*")).await;
     for (name, sysctl) in [("safe", "kernel.shm_rmid_forced"), ("allowed", "kernel.msgmax")] {
         let uid = world.run_pod(name, with_sysctl(sysctl)).await;
         assert_eq!(
@@ -140,7 +143,7 @@ async fn extended_resources_in_the_capacity_are_allocatable_until_they_are_remov
         world.objects.update_status(object).await.unwrap();
     };
     let offered = NodeResources::default().offer("example.com/gpu", "1".parse().unwrap());
-    let agent = world.builder(world.options()).resources(offered).start().await.unwrap();
+    let agent = world.agent_with(AgentOptions { resources: offered, ..world.options() }).await;
     allocatable(&["gpu"]).await;
     set_capacity(Some("4")).await;
     allocatable(&["dongle", "gpu"]).await;

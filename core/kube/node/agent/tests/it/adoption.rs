@@ -310,7 +310,7 @@ async fn a_new_agent_leaves_the_conditions_of_others_to_them() {
 async fn agent_on(world: &World, disk: &SimDisk) -> Agent {
     let seams = Seams { disk: disk.shared(), ..world.objects.seams().clone() };
     let objects = Objects::new(world.store.clone(), world.objects.registry().clone(), seams);
-    Agent::builder(objects, world.cache.clone(), world.options()).start().await.unwrap()
+    Agent::start(objects, world.cache.clone(), world.options()).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

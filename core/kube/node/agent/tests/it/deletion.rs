@@ -1,7 +1,7 @@
 //! Deletion: the grace period, SIGKILL after it, and no leftovers.
 
 use crate::world::{World, key, task, with_fields, with_main};
-use quorate_executor::{ExecSpec, Stop};
+use quorate_executor::{ExecConfig, Stop};
 use quorate_types::GroupKind;
 use serde_json::json;
 use std::time::Duration;
@@ -135,7 +135,7 @@ async fn exec_reaches_the_current_pod_of_a_reused_name() {
         let uid = world.simple_pod(name).await;
         world.until("it is known", |snapshot| snapshot.by_uid(&uid).map(drop)).await;
         world.running(name).await;
-        let command = ExecSpec { command: vec!["/bin/who".to_owned()], ..ExecSpec::default() };
+        let command = ExecConfig { command: vec!["/bin/who".to_owned()], ..ExecConfig::default() };
         agent.exec(&key(name), "main", &command).await.unwrap();
         let (asked, _) = world.executor.state().commands.last().cloned().unwrap();
         assert_eq!(asked.pod, uid);

@@ -47,11 +47,10 @@ async fn a_device_belongs_to_one_pod_also_after_a_restart() {
     let spec = json!({"cdiVersion": "0.6.0", "kind": "example.com/file", "devices": devices});
     std::fs::write(cdi.path().join("files.json"), spec.to_string()).unwrap();
     let start = || {
-        world
-            .builder(world.options())
-            .device_plugin(Arc::new(Plugin))
-            .cdi_dirs([cdi.path().to_owned()])
-            .start()
+        let mut options = world.options();
+        options.device_plugins.push(Arc::new(Plugin));
+        options.cdi_dirs = vec![cdi.path().to_owned()];
+        world.try_agent(options)
     };
     let agent = start().await.unwrap();
     assert!(files(&world, "none", "0").await.is_empty());
@@ -102,8 +101,9 @@ impl DevicePlugin for Faulty {
 #[tokio::test]
 async fn a_plugin_that_panics_or_hangs_is_asked_again() {
     let world = World::new().await;
-    let builder = world.builder(world.options());
-    let agent = builder.device_plugin(Arc::new(Faulty::default())).start().await.unwrap();
+    let mut options = world.options();
+    options.device_plugins.push(Arc::new(Faulty::default()));
+    let agent = world.agent_with(options).await;
     files(&world, "none", "0").await;
     world.passing(files(&world, "one", "1")).await;
     assert_eq!(agent.panics()[&("example.com/file".to_owned(), "Allocate")], 1);

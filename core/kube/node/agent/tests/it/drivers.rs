@@ -138,7 +138,9 @@ async fn claimed(world: &World, driver: &str, name: &str) {
 }
 
 async fn agent(world: &World, driver: &Arc<SharedStorage>) -> Agent {
-    world.builder(world.options()).volume_driver(driver.clone()).start().await.unwrap()
+    let mut options = world.options();
+    options.volume_drivers.push(driver.clone());
+    world.agent_with(options).await
 }
 
 /// Also creates the claim `one`, and the Secret that the driver needs to stage a volume.
@@ -217,9 +219,9 @@ async fn a_pod_waits_for_a_driver_that_is_not_there() {
     let why = world.waiting("late", "CreateContainerConfigError").await;
     assert!(why.contains("volume \"data\": Secret shop/owner"), "{why}");
     world.remove_pod("late").await;
-    let twice = world.builder(world.options());
-    let twice = twice.volume_driver(driver.clone()).volume_driver(driver).start().await;
-    let error = twice.unwrap_err().to_string();
+    let mut twice = world.options();
+    twice.volume_drivers = vec![driver.clone(), driver];
+    let error = world.try_agent(twice).await.unwrap_err().to_string();
     assert!(error.contains("shared.example.com is given twice"), "{error}");
 }
 

@@ -68,7 +68,7 @@ async fn a_node_reports_extended_and_reserved_resources() {
         .offer("pods", quantity("20"))
         .reserve("memory", quantity("1Gi"))
         .offer("example.com/gpu", quantity("2"));
-    let _agent = world.builder(options).resources(resources).start().await.unwrap();
+    let _agent = world.agent_with(AgentOptions { resources, ..options }).await;
     let status = world.until("registered", |snapshot| {
         snapshot.get::<Node>(&ObjectKey::cluster(NODE))?.value.status.clone()
     });
@@ -115,8 +115,8 @@ async fn a_deleted_node_keeps_its_range_if_that_is_free_and_gets_another_if_not(
     let start = async || {
         let mut options = world.options();
         options.pod_addresses = "127.10.1.0/24".parse().unwrap();
-        let builder = Agent::builder(objects.clone(), world.cache.clone(), options);
-        builder.assigned_pod_addresses().start().await.unwrap()
+        options.has_assigned_pod_addresses = true;
+        Agent::start(objects.clone(), world.cache.clone(), options).await.unwrap()
     };
     let (kind, key) = (GroupKind::new("", "Node"), ObjectKey::cluster(NODE));
     let range = |snapshot: &Snapshot| {
@@ -205,7 +205,7 @@ async fn options_with_which_no_agent_could_work_are_refused_by_name() {
         ("executors", options().executor(world.executor.clone())),
         ("lease_duration", AgentOptions { lease_duration: options().heartbeat, ..options() }),
     ] {
-        match world.builder(options).start().await {
+        match world.try_agent(options).await {
             Err(Error::Option { option, .. }) => assert_eq!(option, wanted),
             other => panic!("{wanted}: {other:?}"),
         }

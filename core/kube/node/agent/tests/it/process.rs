@@ -72,7 +72,7 @@ impl Machine {
 
     async fn agent(&self) -> Agent {
         let options = self.options();
-        Agent::builder(self.objects.clone(), self.cache.clone(), options).start().await.unwrap()
+        Agent::start(self.objects.clone(), self.cache.clone(), options).await.unwrap()
     }
 
     async fn pod(&self, name: &str, script: &str) {

@@ -1,7 +1,7 @@
 //! An in-memory control plane and one node.
 
 use crate::faulty_control_plane::FaultyControlPlane;
-use quorate_agent::{Agent, AgentBuilder, AgentOptions, Capacity, MemoryPressure};
+use quorate_agent::{Agent, AgentOptions, Error, MemoryPressure, NodeResources};
 use quorate_executor::{Observed, SharedExecutor, TaskId};
 use quorate_kinds::{Node, Pod, PodStatus};
 use quorate_reconcile::{Cache, Snapshot};
@@ -86,7 +86,7 @@ impl World {
     }
 
     pub(crate) async fn faulty_agent(&self, cache: &Arc<Cache>, options: AgentOptions) -> Agent {
-        Agent::builder(self.control_plane.clone(), cache.clone(), options).start().await.unwrap()
+        Agent::start(self.control_plane.clone(), cache.clone(), options).await.unwrap()
     }
 
     pub(crate) async fn create(&self, object: Value) -> Object {
@@ -142,7 +142,7 @@ impl World {
     }
 
     pub(crate) async fn agent_with(&self, options: AgentOptions) -> Agent {
-        self.builder(options).start().await.unwrap()
+        self.try_agent(options).await.unwrap()
     }
 
     /// Kills an agent, and waits until none of its tasks can act any more, as after the death of a process.
@@ -152,15 +152,17 @@ impl World {
         self.eventually("the agent has ended", || Arc::strong_count(&self.executor) == 1).await;
     }
 
-    pub(crate) fn builder(&self, options: AgentOptions) -> AgentBuilder {
-        Agent::builder(self.objects.clone(), self.cache.clone(), options)
+    pub(crate) async fn try_agent(&self, options: AgentOptions) -> Result<Agent, Error> {
+        Agent::start(self.objects.clone(), self.cache.clone(), options).await
     }
 
     /// An agent whose node has this many cores, and room for three pods.
     pub(crate) async fn small_agent(&self, cpu: &str) -> Agent {
-        let capacity =
-            Capacity { cpu: cpu.parse().unwrap(), memory: "1Gi".parse().unwrap(), pods: 3 };
-        self.agent_with(AgentOptions { capacity, ..self.options() }).await
+        let resources = NodeResources::default()
+            .offer("cpu", cpu.parse().unwrap())
+            .offer("memory", "1Gi".parse().unwrap())
+            .offer("pods", "3".parse().unwrap());
+        self.agent_with(AgentOptions { resources, ..self.options() }).await
     }
 
     /// Creates a pod that is bound to the node.

@@ -43,8 +43,8 @@ impl Machine {
         let address = service.pointer("/spec/clusterIP").unwrap().as_str().unwrap();
         let [_, range, ..] = address.parse::<Ipv4Addr>().unwrap().octets();
         options.pod_addresses = PodAddresses::loopback(range, 1);
-        let agent = Agent::builder(cluster.agent_control_plane(), cluster.cache().clone(), options);
-        let agent = agent.start().await.unwrap();
+        let agent = Agent::start(cluster.agent_control_plane(), cluster.cache().clone(), options);
+        let agent = agent.await.unwrap();
         let account =
             |s: &quorate::reconcile::Snapshot| s.get::<ServiceAccount>(&key("default")).map(drop);
         cluster.until(TIMEOUT, account).await.expect("the namespace has its account");

@@ -6,11 +6,11 @@ mod signal;
 pub(crate) use signal::{Changed, PodSignal};
 
 use crate::context::NodeContext;
-use crate::lifecycle::machine::{Eviction, Notes, PodRecord};
 use quorate_executor::{Started, TaskId};
 use quorate_resources::Object;
 use quorate_resources::pod::references;
 use quorate_seams::sync::Mutex;
+use quorate_supervisor::machine::{Eviction, Notes, PodRecord};
 use quorate_types::{GroupKind, ObjectKey, Uid};
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -63,7 +63,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Directive>, (usize, &'static str)>
 
 /// The words of each line that has any, with its number.
 pub(super) fn lines(text: &str) -> impl Iterator<Item = (usize, Vec<String>)> {
-    let lines = text.trim_start_matches('\u{feff}').lines().map(words);
+    let lines = text.lines().map(words);
     (1..).zip(lines).filter(|(_, words)| !words.is_empty())
 }
 

@@ -26,7 +26,11 @@ const TUNING: [&str; 6] =
 impl Custom {
     /// Reads server blocks from the keys `*.server`, and directives for all names from the keys `*.override`.
     pub(crate) fn read(map: &ConfigMap) -> Self {
-        let files = map.data.iter().flatten().map(|(key, text)| (key.as_str(), text.as_str()));
+        // `kubectl create configmap --from-file` keeps the byte order mark of a file. Text in `data` is always UTF-8.
+        let data = map.data.iter().flatten();
+        let decoded: Vec<_> =
+            data.map(|(key, text)| (key, encoding_rs::UTF_8.decode(text.as_bytes()).0)).collect();
+        let files = decoded.iter().map(|(key, text)| (key.as_str(), &**text));
         let mut reader = Reader { files: files.collect(), ..Reader::default() };
         for (key, text) in reader.files.clone() {
             reader.file(key, text);

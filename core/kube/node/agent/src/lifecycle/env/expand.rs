@@ -8,7 +8,7 @@ use std::convert::Infallible;
 /// unknown names, and a `$` before anything else, are left unchanged.
 ///
 /// Only `value` limits the length of the result.
-pub fn expand<'a>(text: &str, value: impl Fn(&str) -> Option<&'a str>) -> String {
+pub(crate) fn expand<'a>(text: &str, value: impl Fn(&str) -> Option<&'a str>) -> String {
     let Ok(expanded) = expand_charging(text, value, |_| Ok::<(), Infallible>(()));
     expanded
 }

@@ -7,17 +7,17 @@ use std::net::IpAddr;
 
 /// Values for the downward API that are not part of the pod's specification.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Facts {
+pub(crate) struct Facts {
     /// The node's name.
-    pub node: String,
+    pub(crate) node: String,
     /// The node's address.
-    pub host_ip: IpAddr,
+    pub(crate) host_ip: IpAddr,
     /// The pod's address.
-    pub pod_ip: IpAddr,
+    pub(crate) pod_ip: IpAddr,
     /// The node's allocatable CPU, for containers without a limit.
-    pub cpu: Quantity,
+    pub(crate) cpu: Quantity,
     /// The node's allocatable memory, for containers without a limit.
-    pub memory: Quantity,
+    pub(crate) memory: Quantity,
 }
 
 /// The value of a `fieldRef`.

@@ -22,13 +22,11 @@ pub(crate) mod tests;
 
 pub(crate) use budget::CONTAINER_BYTES;
 pub(crate) use cached::CachedSources;
-pub use expand::expand;
-pub use field::Facts;
-pub(crate) use field::{field as field_value, resource as resource_value};
+pub(crate) use expand::expand;
+pub(crate) use field::{Facts, field as field_value, resource as resource_value};
 pub(crate) use file::{EnvFile, EnvFiles};
 pub(crate) use services::service_variables;
-pub use source::{Data, Sources};
-pub(crate) use source::{check_synced, optional};
+pub(crate) use source::{Data, Sources, check_synced, optional};
 
 use budget::{Budget, ENTRY_BYTES};
 use expand::expand_within;
@@ -40,42 +38,32 @@ use thiserror::Error;
 /// Why an environment cannot be resolved.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("container {container:?}: {field}: {reason}")]
-pub struct EnvError {
+pub(crate) struct EnvError {
     /// The container.
-    pub container: String,
+    pub(crate) container: String,
     /// The field with the reference.
-    pub field: String,
+    pub(crate) field: String,
     /// What is missing, and what to do about it.
-    pub reason: String,
+    pub(crate) reason: String,
 }
 
 /// The resolved environment and command of a container.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Resolved {
+pub(crate) struct Resolved {
     /// Environment variables in order.
-    pub env: Vec<(String, String)>,
+    pub(crate) env: Vec<(String, String)>,
     /// Command, with references replaced.
-    pub command: Vec<String>,
+    pub(crate) command: Vec<String>,
     /// Arguments, with references replaced.
-    pub args: Vec<String>,
+    pub(crate) args: Vec<String>,
 }
 
-/// Resolves the environment of a container. The files that `fileKeyRef` names count as missing.
+/// Resolves the environment of a container. `files` are those that `fileKeyRef` names.
 ///
 /// # Errors
 /// A referenced object or key does not exist, or variables, command and arguments expand to more than
 /// 4 MiB or than the container's even share of 16 MiB.
-pub fn resolve(
-    pod: &Pod,
-    container: &Container,
-    facts: &Facts,
-    sources: &dyn Sources,
-) -> Result<Resolved, EnvError> {
-    resolve_with(pod, container, facts, sources, &EnvFiles::new())
-}
-
-/// Like [`resolve`], with the files for `fileKeyRef`.
-pub(crate) fn resolve_with(
+pub(crate) fn resolve(
     pod: &Pod,
     container: &Container,
     facts: &Facts,

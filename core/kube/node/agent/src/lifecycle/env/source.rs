@@ -4,10 +4,10 @@ use quorate_types::{ContextError, Quantity};
 use std::collections::BTreeMap;
 
 /// The data of a ConfigMap or Secret.
-pub type Data = BTreeMap<String, Vec<u8>>;
+pub(crate) type Data = BTreeMap<String, Vec<u8>>;
 
 /// Looks up sources in the pod's namespace.
-pub trait Sources {
+pub(crate) trait Sources {
     /// The data of a ConfigMap; `None` if it does not exist.
     fn config_map(&self, name: &str) -> Option<Data>;
     /// The data of a Secret; `None` if it does not exist.

@@ -44,7 +44,7 @@ pub(crate) fn facts() -> Facts {
 /// Resolves the first container of a pod.
 pub(super) fn resolve_first(pod: Value, sources: &dyn Sources) -> Result<Resolved, EnvError> {
     let pod: Pod = serde_json::from_value(pod).unwrap();
-    resolve(&pod, &pod.spec.as_ref().unwrap().containers[0], &facts(), sources)
+    resolve(&pod, &pod.spec.as_ref().unwrap().containers[0], &facts(), sources, &EnvFiles::new())
 }
 
 fn resolved(container: Value) -> Result<Resolved, EnvError> {

@@ -4,9 +4,9 @@ use super::container::uninitialized;
 use super::messages::MAX_MESSAGE_BYTES;
 use super::{View, phase};
 use crate::base::time::time;
-use crate::lifecycle::machine::{ContainerRecord, Eviction};
 use quorate_executor::Observed;
 use quorate_kinds::k8s_openapi::api::core::v1::{ContainerStatus, PodCondition, PodStatus};
+use quorate_supervisor::machine::{ContainerRecord, Eviction};
 
 /// The reason of a pod that has exceeded its deadline. This does not count as a disruption.
 pub(crate) const DEADLINE_EXCEEDED: &str = "DeadlineExceeded";
@@ -146,7 +146,10 @@ pub(crate) fn keep_times(mut computed: Vec<PodCondition>, before: &PodStatus) ->
 /// Merges the computed conditions with the previous ones. A condition whose status has not changed
 /// keeps its transition time, and conditions of others stay.
 #[must_use]
-pub fn merge_conditions(computed: Vec<PodCondition>, before: &PodStatus) -> Vec<PodCondition> {
+pub(crate) fn merge_conditions(
+    computed: Vec<PodCondition>,
+    before: &PodStatus,
+) -> Vec<PodCondition> {
     let mut computed = keep_times(computed, before);
     let earlier = before.conditions.as_deref().unwrap_or_default();
     let ours = |type_: &str| {

@@ -2,13 +2,13 @@
 
 use super::View;
 use crate::base::time::{go_duration, time};
-use crate::lifecycle::machine::{
-    ContainerPlan, ContainerRecord, PodRecord, RestartPolicy, succeeded,
-};
 use quorate_executor::{ExitCause, ExitRecord, Started};
 use quorate_kinds::k8s_openapi::api::core::v1::{
     ContainerState, ContainerStateRunning, ContainerStateTerminated, ContainerStateWaiting,
     ContainerStatus,
+};
+use quorate_supervisor::machine::{
+    ContainerPlan, ContainerRecord, PodRecord, RestartPolicy, succeeded,
 };
 
 /// The waiting reason of a container that restarts with all others.

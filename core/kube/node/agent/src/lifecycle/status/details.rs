@@ -1,11 +1,11 @@
 //! The parts of a status that reflect the pod's spec: its generation, and the resources and mounts of
 //! its containers.
 
-use crate::lifecycle::machine::History;
 use crate::lifecycle::requirements;
 use quorate_kinds::k8s_openapi::api::core::v1::{
     Container, ContainerStatus, Pod, PodStatus, VolumeMount, VolumeMountStatus,
 };
+use quorate_supervisor::machine::History;
 
 /// Adds these parts to a status.
 pub(crate) fn add_details(status: &mut PodStatus, pod: &Pod, history: &History) {

@@ -18,10 +18,10 @@ mod recover;
 #[cfg(test)]
 mod tests;
 
-pub use condition::merge_conditions;
 pub(crate) use condition::{
     DEADLINE_EXCEEDED, LOG_TOO_LARGE, POD_TOO_LARGE, REJECTED, RESIZE_IN_PROGRESS, RESIZE_PENDING,
-    SET_ASIDE_CONDITION, SHARED_MEMORY_TOO_LARGE, VOLUME_TOO_LARGE, keep_times, true_condition,
+    SET_ASIDE_CONDITION, SHARED_MEMORY_TOO_LARGE, VOLUME_TOO_LARGE, keep_times, merge_conditions,
+    true_condition,
 };
 pub(crate) use details::add_details;
 pub(crate) use events::{ContainerEvent, container_events};
@@ -30,26 +30,26 @@ pub(crate) use readiness_gates::apply_readiness_gates;
 pub(crate) use recover::{catch_up, eviction_of, is_terminal, record_from_status};
 
 use crate::base::time::time;
-use crate::lifecycle::machine::{ContainerPlan, History, Observation, PodPlan, is_done};
-use crate::lifecycle::probe::Health;
 use quorate_kinds::k8s_openapi::api::core::v1::{ContainerStatus, HostIP, PodIP, PodStatus};
+use quorate_supervisor::machine::{ContainerPlan, History, Observation, PodPlan, is_done};
+use quorate_supervisor::probe::Health;
 use std::net::IpAddr;
 
 /// The input from which a status is computed.
 #[derive(Clone, Copy)]
-pub struct View<'a> {
+pub(crate) struct View<'a> {
     /// The pod's specification.
-    pub plan: &'a PodPlan,
+    pub(crate) plan: &'a PodPlan,
     /// What has happened so far.
-    pub history: &'a History,
+    pub(crate) history: &'a History,
     /// What is observed now.
-    pub seen: &'a Observation,
+    pub(crate) seen: &'a Observation,
     /// Returns the health of a container's current run.
-    pub health: &'a dyn Fn(&str) -> Option<Health>,
+    pub(crate) health: &'a dyn Fn(&str) -> Option<Health>,
     /// The pod's address.
-    pub pod_ip: Option<IpAddr>,
+    pub(crate) pod_ip: Option<IpAddr>,
     /// The node's address.
-    pub host_ip: IpAddr,
+    pub(crate) host_ip: IpAddr,
 }
 
 impl std::fmt::Debug for View<'_> {
@@ -62,7 +62,7 @@ impl std::fmt::Debug for View<'_> {
 /// conditions of others are left out, because those in `before` may be outdated:
 /// [`merge_conditions`] adds them when the status is written.
 #[must_use]
-pub fn pod_status(view: View<'_>, before: &PodStatus) -> PodStatus {
+pub(crate) fn pod_status(view: View<'_>, before: &PodStatus) -> PodStatus {
     let plan = view.plan;
     let is_done = is_done(plan, view.history);
     let mut init: Vec<_> =

@@ -1,8 +1,8 @@
 //! The phase of a pod.
 
 use super::View;
-use crate::lifecycle::machine::{ContainerRecord, is_over, succeeded};
 use quorate_executor::Observed;
+use quorate_supervisor::machine::{ContainerRecord, is_over, succeeded};
 
 pub(super) const PENDING: &str = "Pending";
 pub(super) const RUNNING: &str = "Running";

@@ -1,7 +1,6 @@
 //! Recovers from a pod's status what the journal lacks.
 
 use super::phase::{FAILED, SUCCEEDED};
-use crate::lifecycle::machine::{ContainerRecord, Eviction, PastRun, PodRecord};
 use quorate_executor::{ExitCause, ExitRecord, Started};
 use quorate_kinds::k8s_openapi::api::core::v1::{
     ContainerState, ContainerStateTerminated, ContainerStatus, Pod, PodStatus,
@@ -9,6 +8,7 @@ use quorate_kinds::k8s_openapi::api::core::v1::{
 use quorate_kinds::k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_resources::Object;
 use quorate_seams::bug;
+use quorate_supervisor::machine::{ContainerRecord, Eviction, PastRun, PodRecord};
 use serde_json::Value;
 use std::collections::BTreeSet;
 

@@ -1,11 +1,11 @@
 use super::*;
-use crate::lifecycle::machine::{
-    ContainerPlan, ContainerRecord, Eviction, PastRun, PodRecord, RestartBackOff, RestartPolicy,
-    StartFailure,
-};
 use quorate_executor::{ExitCause, ExitRecord, Observed, Started, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::{ContainerState, PodCondition};
 use quorate_seams::Monotonic;
+use quorate_supervisor::machine::{
+    ContainerPlan, ContainerRecord, Eviction, PastRun, PodRecord, RestartBackOff, RestartPolicy,
+    StartFailure,
+};
 use quorate_types::Uid;
 
 const WALL_MS: i64 = 1_767_225_600_000;

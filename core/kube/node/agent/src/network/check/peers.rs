@@ -1,8 +1,8 @@
 //! The other nodes as their Node objects show them, and which of them a round probes. Pure.
 
 use super::report::{CONDITION, Reason};
+use crate::backend::HostGateway;
 use crate::base::object::endpoint_of;
-use crate::network::backend::HostGateway;
 use crate::network::backend_data_of;
 use crate::{PodAddresses, Ports};
 use quorate_network::policy::CHECK_ADDRESS;
@@ -67,8 +67,8 @@ impl Standing {
 }
 
 impl Peer {
-    /// `None` for a node that says nothing about this one: it is down, has a fault of its own, runs
-    /// an earlier release, or has published no address of its machine.
+    /// `None` for a node that says nothing about this one: it is down, has a fault of its own, takes
+    /// no part in the check, or has published no address of its machine.
     pub(super) fn of(node: &Object) -> Option<Self> {
         let pod: Ipv4Addr = node.metadata.annotations.get(CHECK_ADDRESS)?.parse().ok()?;
         let pods: PodAddresses = node.pointer("/spec/podCIDR")?.as_str()?.parse().ok()?;
@@ -142,14 +142,14 @@ mod tests {
     const ISOLATED: (&str, &str) = ("True", "NodesUnreachable");
 
     #[test]
-    fn nodes_that_are_down_or_faulty_or_of_an_earlier_release_are_not_probed() {
+    fn nodes_that_are_down_or_faulty_or_without_a_check_are_not_probed() {
         assert!(Peer::of(&node("a", "True", PASSED)).is_some());
         assert!(Peer::of(&node("a", "True", ISOLATED)).unwrap().standing.is_isolated);
         assert_eq!(Peer::of(&node("a", "Unknown", PASSED)), None);
         assert_eq!(Peer::of(&node("a", "True", ("True", "ForwardingBlocked"))), None);
-        let mut earlier = node("a", "True", PASSED);
-        earlier.metadata.annotations.clear();
-        assert_eq!(Peer::of(&earlier), None);
+        let mut unchecked = node("a", "True", PASSED);
+        unchecked.metadata.annotations.clear();
+        assert_eq!(Peer::of(&unchecked), None);
     }
 
     #[test]

@@ -5,13 +5,13 @@
 use super::peers::{Path, Peer};
 use super::pod::{CheckPod, PORT};
 use super::report::{Fault, Reason};
-use crate::lifecycle::probe::tls;
 use futures::future::join_all;
 use quorate_http::allowance;
 use quorate_kinds::{EndpointSlice, Service};
 use quorate_reconcile::Snapshot;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, timeout};
+use quorate_supervisor::probe::tls;
 use quorate_types::{ObjectKey, Selector};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

@@ -14,8 +14,8 @@ pub(crate) struct AllowedSysctls(Vec<String>);
 
 impl AllowedSysctls {
     /// Allows parameters by their name or, with `*` at the end, by its beginning.
-    pub(crate) fn add(&mut self, pattern: &str) {
-        self.0.push(Sysctl::new(pattern, "").name);
+    pub(crate) fn new(patterns: &[String]) -> Self {
+        Self(patterns.iter().map(|pattern| Sysctl::new(pattern, "").name).collect())
     }
 
     pub(crate) fn patterns(&self) -> &[String] {
@@ -79,8 +79,7 @@ mod tests {
 
     #[test]
     fn only_listed_sysctls_of_the_pods_own_namespaces_are_allowed() {
-        let mut allowed = AllowedSysctls::default();
-        ["net.core.*", "kernel/msgmax"].into_iter().for_each(|pattern| allowed.add(pattern));
+        let allowed = AllowedSysctls::new(&["net.core.*", "kernel/msgmax"].map(str::to_owned));
         assert_eq!(allowed.check(), Ok(()));
         for (name, on_host, refusal) in [
             ("kernel.shm_rmid_forced", false, None),

@@ -10,7 +10,6 @@ use crate::base::pod_logs;
 use crate::base::pod_resources::pod_limit;
 use crate::context::NodeContext;
 use crate::context::pod_manager::{PodManager, Runs};
-use crate::lifecycle::machine::Eviction;
 use crate::lifecycle::status::{
     LOG_TOO_LARGE, POD_TOO_LARGE, SHARED_MEMORY_TOO_LARGE, VOLUME_TOO_LARGE,
 };
@@ -20,6 +19,7 @@ use quorate_executor::{LogFile, TaskId, disk_usage};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, Pod, PodSpec, Volume};
 use quorate_resources::{Object, Typed, pod};
 use quorate_seams::spawn_blocking;
+use quorate_supervisor::machine::Eviction;
 use quorate_types::{Quantity, Uid};
 use std::collections::BTreeMap;
 use std::fs;

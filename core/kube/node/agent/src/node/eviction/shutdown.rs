@@ -8,10 +8,10 @@ use crate::StopMode;
 use crate::base::pod_spec::grace_seconds;
 use crate::context::NodeContext;
 use crate::context::pod_manager::PodManager;
-use crate::lifecycle::machine::Eviction;
 use crate::lifecycle::status_manager::MIRROR;
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_resources::Typed;
+use quorate_supervisor::machine::Eviction;
 use quorate_types::Uid;
 use std::time::Duration;
 

@@ -230,6 +230,7 @@ impl NodeStatusManager {
         add("kubernetes.io/hostname".to_owned(), &self.node.options.node_name);
         add("kubernetes.io/os".to_owned(), std::env::consts::OS);
         add("kubernetes.io/arch".to_owned(), architecture());
+        // The admission and the scheduler of release 0.5 look for this label.
         add(READS_ANNOTATION.to_owned(), "true");
         for (at, kind) in self.node.options.executors.iter().map(|it| it.kind()).enumerate() {
             add(format!("{LABEL_PREFIX}{kind}"), "true");

@@ -161,9 +161,9 @@ pub(super) fn all(stats: &Stats, Scrape { pods, uplink }: &Scrape) -> String {
     let (received, sent): (Vec<_>, Vec<_>) = traffic.chain(of_machine).unzip();
     write(&mut page, "container_network_receive", &NETWORK, &received);
     write(&mut page, "container_network_transmit", &NETWORK, &sent);
-    let capacity = stats.node.options.capacity;
-    page.one("machine_cpu_cores", Type::Gauge, "Logical cores.", capacity.cpu.units());
-    page.one("machine_memory_bytes", Type::Gauge, "Installed memory.", capacity.memory.units());
+    let capacity = |resource| stats.node.capacity(resource).units();
+    page.one("machine_cpu_cores", Type::Gauge, "Logical cores.", capacity("cpu"));
+    page.one("machine_memory_bytes", Type::Gauge, "Installed memory.", capacity("memory"));
     page.one("container_scrape_error", Type::Gauge, INCOMPLETE, is_incomplete(pods));
     page.into_text()
 }

@@ -1,6 +1,6 @@
 use super::*;
 use crate::context::events::EventQueue;
-use crate::{AgentOptions, NodeResources, WithTokens};
+use crate::{AgentOptions, WithTokens};
 use quorate_kinds::k8s_openapi::ByteString;
 use quorate_kinds::k8s_openapi::api::authentication::v1::TokenRequestSpec;
 use quorate_reconcile::Cache;
@@ -72,8 +72,7 @@ impl World {
         });
         let (events, _) = EventQueue::new();
         let options = AgentOptions::new("node-1", dir.path());
-        let resources = NodeResources::default();
-        let node = NodeContext::new(options, &resources, Arc::new(issuer), cache.into(), events);
+        let node = NodeContext::new(options, Arc::new(issuer), cache.into(), events);
         let volumes = VolumeManager::new(node.clone(), Arc::new(Drivers::new(node, Vec::new())));
         Self { clock, objects, volumes, dir }
     }

@@ -17,8 +17,7 @@ fn core(kind: &str) -> GroupKind {
 async fn start(world: &World, options: AgentOptions) -> (Agent, Feeder) {
     let registry = Arc::clone(world.objects.registry());
     let (cache, feeder) = Cache::builder().syncing(registry, [core("Pod")]);
-    let agent = Agent::builder_syncing(world.control_plane.clone(), cache, options);
-    let agent = agent.start().await.unwrap();
+    let agent = Agent::start_syncing(world.control_plane.clone(), cache, options).await.unwrap();
     world.eventually("its executor has answered", || !agent.status().executors.is_empty()).await;
     (agent, feeder)
 }

@@ -1,6 +1,6 @@
 //! The ports on which the machines of a cluster reach each other.
 
-use crate::network::backend::Backend;
+use crate::backend::Backend;
 use quorate_pod_network::firewall::{Port, Protocol};
 use quorate_seams::SharedClock;
 use std::io::{self, ErrorKind};

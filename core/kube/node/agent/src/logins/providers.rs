@@ -4,7 +4,7 @@ use super::provider_config::{self, ProviderConfig};
 use super::provider_exec::{self, cache_keys};
 use crate::Error;
 use futures::future::join_all;
-use quorate_executor::Login;
+use quorate_executor::{ImageName, Login};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, Monotonic, timeout};
 use quorate_types::{ContextError, ErrorContext};
@@ -108,14 +108,10 @@ impl fmt::Debug for Provider {
 /// An image as a kubelet names it to providers: with Docker's defaults, without tag or digest. `None` if it is in no
 /// registry.
 pub(crate) fn repository(image: &str) -> Option<String> {
-    let artifact = image.strip_prefix("oci://");
-    let named = artifact.unwrap_or(image).split('@').next().filter(|it| !it.contains("://"))?;
-    let is_host = |it: &str| artifact.is_some() || it.contains(['.', ':']) || it == "localhost";
-    let (host, path) = match named.split_once('/') {
-        Some(("index.docker.io", path)) => ("docker.io", path),
-        Some((host, path)) if is_host(host) => (host, path),
-        _ => ("docker.io", named),
+    let name = match image.strip_prefix("oci://") {
+        Some(artifact) => ImageName::split_with_registry(artifact),
+        None if image.contains("://") => return None,
+        None => ImageName::split(image),
     };
-    let library = if host == "docker.io" && !path.contains('/') { "library/" } else { "" };
-    Some(format!("{host}/{library}{}", path.split(':').next()?))
+    Some(format!("{}/{}", name.registry, name.repository))
 }

@@ -13,6 +13,7 @@
 //! the other backends are opened only once a node needs them.
 
 mod choice;
+pub(crate) mod ports;
 mod tls;
 mod wireguard;
 

@@ -3,11 +3,14 @@
 //! Invariants: a resource that has had a plugin is remembered, so that its pods wait for that instead of starting without
 //! devices. A plugin that hangs holds up only the pods that need new devices of it.
 
-use super::assignments::{self, Assignment};
-use super::{Allocation, DevicePlugin, Result, cdi};
+mod assignments;
+mod cdi;
+
 use crate::context::NodeContext;
 use crate::context::lease::NodeLease;
 use crate::context::pod_manager::PodManager;
+use crate::devices::{Allocation, DevicePlugin, Result};
+use assignments::Assignment;
 use quorate_executor::{Capabilities, Mount, TaskConfig, TaskId, record};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, PodSpec};
 use quorate_metrics::guard::Call;

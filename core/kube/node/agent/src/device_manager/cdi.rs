@@ -1,6 +1,6 @@
 //! The Container Device Interface: files of the node that say what a container needs for a device. Blocks.
 
-use super::{Allocation, Result};
+use crate::devices::{Allocation, Result};
 use quorate_executor::{DeviceNode, Mount, OciHook};
 use quorate_resources::manifest;
 use serde::Deserialize;

@@ -39,7 +39,7 @@ pub(crate) fn read(disk: &dyn Disk, file: &Path) -> Vec<Login> {
 /// The logins in a file with this name, which may have a byte order mark or be in UTF-16.
 pub(crate) fn parse(name: &str, bytes: Vec<u8>) -> Result<Vec<Login>, ContextError> {
     let text = manifest::text(name, bytes).map_err(ContextError::wrap)?;
-    let config: Value = match text.trim_start_matches('\u{feff}').trim() {
+    let config: Value = match text.trim() {
         "" => return Ok(Vec::new()),
         text => serde_json::from_str(text).map_err(ContextError::wrap)?,
     };

@@ -115,7 +115,7 @@ mod tests {
     use std::sync::Arc;
 
     fn nearby() -> Liveness {
-        Liveness::new(Duration::ZERO, false, false)
+        Liveness::new(Duration::ZERO, false)
     }
 
     #[tokio::test]

@@ -1,11 +1,11 @@
-//! Reads the probes of a container's specification.
+//! Reads the probes of a container's specification. [`quorate_supervisor::probe`] runs them.
 
-use super::{ContainerProbes, Probe, ProbeAction};
 use crate::lifecycle::env::expand_probe_command;
 use quorate_kinds::k8s_openapi::api::core::v1::{
     Container, ExecAction, HTTPGetAction, Probe as ProbeSpec, TCPSocketAction,
 };
 use quorate_kinds::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use quorate_supervisor::probe::{ContainerProbes, Probe, ProbeAction};
 use quorate_types::ContextError;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use std::time::Duration;
 ///
 /// # Errors
 /// The field of a probe that this agent does not support, and what to use instead.
-pub fn read_probes(container: &Container) -> Result<ContainerProbes, String> {
+pub(crate) fn read_probes(container: &Container) -> Result<ContainerProbes, String> {
     let one = |field: &str, spec: &Option<ProbeSpec>| {
         spec.as_ref()
             .map(|spec| read_probe(container, spec))

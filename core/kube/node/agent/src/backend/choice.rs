@@ -30,13 +30,7 @@ pub enum Backend {
 }
 
 impl Backend {
-    /// The backends that a node can use, in order of preference.
-    #[doc(hidden)]
-    pub fn of_node(&self, seams: &Seams) -> Result<Vec<Arc<dyn NetworkBackend>>, io::Error> {
-        self.with_ports(seams, Ports::default())
-    }
-
-    /// The same, on these ports.
+    /// The backends that a node can use on these ports, in order of preference.
     #[doc(hidden)]
     pub fn with_ports(
         &self,
@@ -121,7 +115,7 @@ mod tests {
     fn backends_parse_from_their_flannel_and_k3s_names() {
         let names = |text: &str| {
             let backend: Backend = text.parse().unwrap();
-            let all = backend.of_node(&Seams::system()).unwrap();
+            let all = backend.with_ports(&Seams::system(), Ports::default()).unwrap();
             all.iter().map(|backend| backend.name()).collect::<Vec<_>>()
         };
         assert_eq!(names("host-gw"), ["host-gw"]);

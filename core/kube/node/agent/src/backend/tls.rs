@@ -43,6 +43,8 @@ use verifier::PeerVerifier;
 
 /// The pause after the interface could not be read.
 const READ_RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// The version of the protocol between agents.
+const VERSION: u32 = 1;
 /// The maximum length of an IP packet.
 const MAX_PACKET_BYTES: usize = u16::MAX as usize;
 
@@ -64,9 +66,22 @@ pub struct Tls {
 struct BackendData {
     certificate: ByteString,
     port: u16,
-    /// From 1 on, it accepts relayed connections and needs few keepalives.
     #[serde(default)]
     version: u32,
+}
+
+impl BackendData {
+    /// Parses what another node has published. The error says why that node cannot be a peer.
+    fn parse(text: &str) -> Result<Self, &'static str> {
+        let data: Self = serde_json::from_str(text).map_err(|_| "it has no valid certificate")?;
+        match data.version < VERSION {
+            true => {
+                Err("its agent is older than release 0.5: stop all servers and agents and upgrade \
+                         them together, or upgrade through 0.5")
+            }
+            false => Ok(data),
+        }
+    }
 }
 
 /// The state of an open backend.
@@ -176,8 +191,11 @@ impl NetworkBackend for Tls {
         self.close();
         let (running, port) = self.start(own).await.map_err(|error| error.to_string())?;
         *self.running.lock() = Some(running);
-        let backend_data =
-            BackendData { certificate: ByteString(self.certificate.clone()), port, version: 1 };
+        let backend_data = BackendData {
+            certificate: ByteString(self.certificate.clone()),
+            port,
+            version: VERSION,
+        };
         serde_json::to_string(&backend_data).map_err(|error| error.to_string())
     }
 
@@ -210,12 +228,12 @@ impl Running {
     fn reach(&mut self, nodes: &[PeerNode]) {
         let mut former = std::mem::take(&mut self.peers);
         for node in nodes {
-            let Ok(backend_data) = serde_json::from_str::<BackendData>(&node.backend_data) else {
-                tracing::warn!(
-                    node = node.name,
-                    "ignoring a node without a valid certificate for the backend tls"
-                );
-                continue;
+            let backend_data = match BackendData::parse(&node.backend_data) {
+                Ok(backend_data) => backend_data,
+                Err(reason) => {
+                    tracing::warn!(node = node.name, reason, "the backend tls ignores a node");
+                    continue;
+                }
             };
             let beside = nodes.iter().filter(|other| other.address == node.address);
             let sources: Vec<PodAddresses> = beside.map(|other| other.pods).collect();
@@ -288,4 +306,17 @@ fn watched(packets: File) -> io::Result<AsyncFd<File>> {
     // SAFETY: the file owns its descriptor, and nothing replaces or closes it before the file is
     // dropped.
     Ok(unsafe { AsyncFd::register(packets) }?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::BackendData;
+
+    #[test]
+    fn a_peer_without_a_protocol_version_is_refused_with_the_way_to_upgrade() {
+        let current = BackendData::parse(r#"{"Certificate":"AQ==","Port":7,"Version":1}"#);
+        assert_eq!(current.unwrap().port, 7);
+        let refusal = BackendData::parse(r#"{"Certificate":"AQ==","Port":7}"#).unwrap_err();
+        assert!(refusal.contains("stop all") && refusal.contains("through 0.5"), "{refusal}");
+    }
 }

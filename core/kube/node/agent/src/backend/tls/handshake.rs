@@ -99,7 +99,7 @@ impl Forwarder {
                 }
             }
             // Without a relay, a node that cannot dial this one has no way to ask for a connection.
-            let can_ask = !peer.is_earlier_release && self.relay.get().is_some();
+            let can_ask = self.relay.get().is_some();
             let retry = if has_answered || !can_ask { RETRY } else { SLOW_RETRY };
             timeout(&*self.clock, wait.min(retry.limit), peer.redial.notified()).await;
             wait = retry.after(wait);
@@ -119,7 +119,7 @@ impl Forwarder {
             if peer.is_connected() {
                 continue;
             }
-            if let Some(relay) = self.relay.get().filter(|_| !peer.is_earlier_release)
+            if let Some(relay) = self.relay.get()
                 && self.call(peer, true, relay.connect(&peer.node.name)).await
                     > Some(RELAY_RETRY.limit)
             {
@@ -167,8 +167,7 @@ impl Forwarder {
                 let _ = self.packets.get_ref().write_all(packet);
             }
         };
-        let liveness =
-            Liveness::new(self.clock.now() - session.began, peer.is_earlier_release, is_relayed);
+        let liveness = Liveness::new(self.clock.now() - session.began, is_relayed);
         let ended = connection::carry(session.stream, queue, liveness, &self.clock, receive).await;
         tracing::debug!(
             node = peer.node.name,

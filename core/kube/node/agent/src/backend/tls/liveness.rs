@@ -1,7 +1,7 @@
 //! Decides when a connection sends a keepalive, and when it is lost. Pure.
 //!
 //! Packets are answered within a second, so a connection that is in use is found dead quickly, while an idle one costs
-//! almost nothing. Agents of earlier releases send and expect something every second.
+//! almost nothing.
 
 use quorate_http::allowance;
 use std::time::Duration;
@@ -34,7 +34,6 @@ pub(super) enum Step {
 #[derive(Debug, Default)]
 pub(super) struct Liveness {
     answer_timeout: Duration,
-    keepalive_interval: Duration,
     is_relayed: bool,
     since_sent: Duration,
     since_received: Duration,
@@ -43,11 +42,9 @@ pub(super) struct Liveness {
 }
 
 impl Liveness {
-    pub(super) fn new(round_trip: Duration, is_earlier_release: bool, is_relayed: bool) -> Self {
-        let keepalive_interval = if is_earlier_release { TICK } else { KEEPALIVE_INTERVAL };
+    pub(super) fn new(round_trip: Duration, is_relayed: bool) -> Self {
         Self {
             answer_timeout: ANSWER_TIMEOUT + allowance(round_trip),
-            keepalive_interval,
             is_relayed,
             ..Self::default()
         }
@@ -63,12 +60,12 @@ impl Liveness {
         let waited = self.unanswered.map(|it| it + TICK).or(sent_packet.then_some(TICK));
         self.unanswered = waited.filter(|_| !received_anything);
         if self.unanswered > Some(self.answer_timeout)
-            || self.since_received > self.keepalive_interval + self.answer_timeout
+            || self.since_received > KEEPALIVE_INTERVAL + self.answer_timeout
         {
             Step::Lost
         } else if self.is_relayed && self.since_packet > UNUSED_TIMEOUT {
             Step::Unused
-        } else if received_packet || self.since_sent >= self.keepalive_interval {
+        } else if received_packet || self.since_sent >= KEEPALIVE_INTERVAL {
             self.since_sent = Duration::ZERO;
             Step::SendKeepalive
         } else {
@@ -91,7 +88,7 @@ mod tests {
 
     #[test]
     fn an_idle_connection_is_quiet_and_the_limits_of_a_dead_one_follow_the_round_trip() {
-        let direct = |millis| Liveness::new(Duration::from_millis(millis), false, false);
+        let direct = |millis| Liveness::new(Duration::from_millis(millis), false);
         let nothing = Traffic::default();
         let (idle, unanswered) = (
             Traffic { received_anything: true, ..nothing },
@@ -101,7 +98,6 @@ mod tests {
         assert_eq!(run(direct(0), Traffic { received_packet: true, ..idle }), (3600, 3600));
         assert_eq!([0, 400, 9000].map(|it| run(direct(it), unanswered).0), [6, 12, 21]);
         assert_eq!([0, 400, 9000].map(|it| run(direct(it), nothing).0), [21, 27, 36]);
-        assert_eq!(run(Liveness::new(Duration::ZERO, true, false), idle), (3600, 3600));
-        assert_eq!(run(Liveness::new(Duration::ZERO, false, true), idle).0, 150);
+        assert_eq!(run(Liveness::new(Duration::ZERO, true), idle).0, 150);
     }
 }

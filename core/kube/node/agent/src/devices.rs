@@ -27,12 +27,7 @@
 //! }
 //! ```
 
-mod assignments;
-mod cdi;
-mod manager;
-
 pub use crate::csi::{Error, Result};
-pub(crate) use manager::DeviceManager;
 
 use async_trait::async_trait;
 use quorate_executor::{DeviceNode, Mount};

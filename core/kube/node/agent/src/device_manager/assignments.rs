@@ -3,7 +3,7 @@
 //! Invariant: there is no other state. Devices are taken from before a container is created until its pod is freed,
 //! whichever agent does either.
 
-use super::Allocation;
+use crate::devices::Allocation;
 use crate::volumes::remains::is_freed;
 use quorate_executor::record;
 use quorate_seams::{OsDisk, disk};

@@ -2,7 +2,7 @@
 
 use super::BackendData;
 use crate::PodAddresses;
-use crate::network::backend::PeerNode;
+use crate::backend::PeerNode;
 use bytes::Bytes;
 use quorate_seams::sync::Mutex;
 use std::net::Ipv4Addr;
@@ -23,8 +23,6 @@ pub(super) struct Peer {
     /// The certificate that identifies the node, in DER format.
     pub(super) certificate: Vec<u8>,
     pub(super) port: u16,
-    /// Such a node accepts no relayed connections, and expects a keepalive every second.
-    pub(super) is_earlier_release: bool,
     /// Notified when a packet finds no connection.
     pub(super) needed: Notify,
     /// Notified when a direct connection would save a relayed one.
@@ -70,7 +68,6 @@ impl Peer {
             node,
             certificate: data.certificate.0,
             port: data.port,
-            is_earlier_release: data.version == 0,
             needed: Notify::new(),
             redial: Notify::new(),
             sources,
@@ -179,7 +176,7 @@ mod tests {
     fn peer() -> Peer {
         let (name, address) = ("far".to_owned(), [192, 168, 7, 2].into());
         let node = PeerNode { name, address, pods: range(3), backend_data: String::new() };
-        let data = serde_json::from_str(r#"{"Certificate":"AQ==","Port":7}"#).unwrap();
+        let data = serde_json::from_str(r#"{"Certificate":"AQ==","Port":7,"Version":1}"#).unwrap();
         Peer::new(node, data, vec![range(3), range(4)])
     }
 

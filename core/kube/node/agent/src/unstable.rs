@@ -1,3 +1,0 @@
-//! Unstable: only for Quorate's own crates.
-
-pub use crate::agent::stop_pods::stop_pods_within;
