@@ -14,6 +14,7 @@ use crate::error::{Cause, failed};
 use crate::kubelet_api::ClusterTrust;
 use crate::remote::{PostError, ask, post};
 use crate::retry_log::RetryLog;
+use crate::server_release;
 use credentials::{Credentials, is_of_server};
 use quorate_api_client::{Client, ClientIdentity, Fingerprint};
 use quorate_kinds::k8s_openapi::ByteString;
@@ -44,9 +45,9 @@ const RENEW_BEFORE: Duration = Duration::from_secs(73 * 86_400);
 const POLL_INTERVAL: Duration = Duration::from_secs(30);
 /// Pause between two attempts to get a certificate.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// The same for a node that can work without: it has a certificate, or uses the shared secret of earlier releases.
+/// The same after a refusal, and for a node whose certificate is still valid.
 const BACKGROUND_RETRY_INTERVAL: Duration = Duration::from_secs(30);
-/// The shortest pause between two checks whether the servers accept the certificate.
+/// The shortest pause between two requests about the certificate.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The credentials of a node. Clones share them.
@@ -160,19 +161,15 @@ impl Identity {
     }
 
     /// Waits until a new node has a certificate. A node that has run before starts even if no server can be reached.
-    /// Servers of an earlier release issue no certificates, and accept the token instead.
     ///
     /// # Errors
-    /// The servers reject the token or the name.
+    /// The servers are too old, or reject the token or the name.
     pub(crate) async fn join(&self, client: &Client) -> Result<(), Error> {
         let (mut retry_log, clock) = (RetryLog::new(&self.0.seams.clock), &self.0.seams.clock);
         while self.0.is_new && !self.has_certificate() {
+            server_release::check(client, &self.0.name, clock).await?;
             match self.renew(client).await {
                 Ok(()) => break,
-                Err(error) if error.is_not_found() => {
-                    tracing::info!("the servers do not issue certificates to nodes yet");
-                    break;
-                }
                 Err(error @ ObjectError::Store(_)) => {
                     retry_log.warn(client, &error);
                     clock.sleep(RETRY_INTERVAL).await;
@@ -206,8 +203,12 @@ impl Identity {
                 },
             };
             is_accepted = outcome.is_ok();
-            // A node that returns must find out soon that it was deleted.
-            let is_urgent = holds && matches!(outcome, Ok(()) | Err(ObjectError::Store(_)));
+            // A node that returns must find out soon that it was deleted, and a node without a certificate can do nothing.
+            let is_urgent = match outcome {
+                Ok(()) => holds,
+                Err(ObjectError::Store(_)) => holds || !self.has_certificate(),
+                Err(_) => false,
+            };
             if let Err(error) = outcome {
                 retry_log.warn(&client, &error);
             }
@@ -228,8 +229,6 @@ impl Identity {
             Err(PostError { is_node_deleted: true, .. }) => return self.rejoin(client).await,
             // Other refusals, such as that of an expired certificate, stop no pod.
             Err(PostError { error: ObjectError::Denied { .. }, .. }) => None,
-            // Servers of an earlier release cannot tell.
-            Err(PostError { error, .. }) if error.is_not_found() => return Ok(()),
             Err(PostError { error, .. }) => return Err(error),
         };
         if user == Some(own) {

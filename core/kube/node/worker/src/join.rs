@@ -6,8 +6,10 @@ use crate::joined::Joined;
 use crate::kubelet_api::{Authenticator, NodeServer};
 use crate::remote::Remote;
 use crate::review::Reviewer;
-use crate::{cidrs, duplicate, follow, network, nodes, pod_cidr, predecessor, range, servers};
-use quorate_agent::{Agent, AgentBuilder, AgentOptions, PodAddresses, Ports};
+use crate::{
+    cidrs, duplicate, follow, network, nodes, pod_cidr, predecessor, range, server_release, servers,
+};
+use quorate_agent::{Agent, AgentOptions, PodAddresses, Ports};
 use quorate_api_client::{Client, ClientOptions, JoinToken, Trust};
 use quorate_ingress::IngressOptions;
 use quorate_kinds::k8s_openapi::api::core::v1::Taint;
@@ -129,6 +131,8 @@ impl Registration {
             return Err(failed(name, reason));
         }
         let registry = Arc::new(quorate_kinds::registry());
+        // Without a provider, the saved credentials would seem to be damaged.
+        quorate_tls::provider().map_err(|error| failed(name, error))?;
         let identity = Identity::open(name, dir, seams)?;
         let saved = || Joined::read(&*seams.disk, dir)?.authority.parse().ok();
         let known = || identity.authority().map(|signer| saved().unwrap_or(signer));
@@ -193,7 +197,15 @@ impl Registration {
             Some(address) => address,
             None => IpAddr::V4(own_address(pods, &cidrs, options.pod_addresses.is_some()).await),
         };
-        duplicate::check(&client, name, address, heartbeat, &seams.clock).await?;
+        // Side by side, because each check may wait in vain for a server.
+        let (is_release_known, ()) = tokio::try_join!(
+            server_release::check(&client, name, &seams.clock),
+            duplicate::check(&client, name, address, heartbeat, &seams.clock),
+        )?;
+        if !is_release_known {
+            let clock = seams.clock.clone();
+            tasks.spawn(server_release::report_when_known(client.clone(), name.clone(), clock));
+        }
         let listener = options.ports.listen_as_kubelet(address, &seams.clock).await;
         let server = listener.and_then(NodeServer::new).map_err(|error| {
             let reason = match error.kind() {
@@ -207,9 +219,8 @@ impl Registration {
         })?;
         tasks.spawn(identity.clone().keep(client.clone()));
         tasks.spawn(servers::follow(client.clone(), dir.clone(), seams.clone()));
-        // Without a token the node has a certificate, and then accepts no secret.
-        let authenticator = Authenticator::new(identity.clone(), secret.unwrap_or_default())
-            .with_tokens(Reviewer(client.clone()));
+        let authenticator =
+            Authenticator::new(identity.clone()).with_tokens(Reviewer(client.clone()));
         Ok(Self {
             options,
             registry,
@@ -245,12 +256,8 @@ impl Registration {
         &self.cidrs
     }
 
-    /// Starts the agent with these options and the node's addresses. `configure` adds what options cannot express.
-    pub async fn start(
-        self,
-        mut agent: AgentOptions,
-        configure: impl FnOnce(AgentBuilder) -> AgentBuilder,
-    ) -> Result<RunningNode, Error> {
+    /// Starts the agent with these options and the node's addresses.
+    pub async fn start(self, mut agent: AgentOptions) -> Result<RunningNode, Error> {
         let Self {
             options,
             registry,
@@ -286,11 +293,12 @@ impl Registration {
         (agent.pod_addresses, agent.host_ip, agent.port) =
             (pods, Some(address), Some(server.port()));
         let remote = Remote { client: client.clone(), identity, seams: seams.clone() };
-        let mut agent = configure(Agent::builder_syncing(remote, cache.clone(), agent));
-        agent = public.into_iter().fold(agent, AgentBuilder::external_ip);
-        agent = agent.service_proxy(proxy.is_some()).nodes_and_policies(common.clone());
+        agent.external_ips.extend(public);
+        agent.has_service_proxy = proxy.is_some();
+        (agent.nodes, agent.policies) = (Some(common.clone()), Some(common.clone()));
         if is_assigned {
-            agent = agent.pod_networks().assigned_pod_addresses().cidrs(cidrs);
+            (agent.pod_networks, agent.has_assigned_pod_addresses) = (true, true);
+            agent.cidrs = Some(cidrs);
         }
         if options.needs_node_addresses {
             // In `common`, these nodes would also change what policies and the proxy do.
@@ -302,9 +310,10 @@ impl Registration {
                 assigned,
                 clock.clone(),
             ));
-            agent = agent.node_addresses(all);
+            agent.node_addresses = Some(all);
         }
-        let agent = Arc::new(agent.start().await.map_err(|error| failed(&name, error))?);
+        let agent = Agent::start_syncing(remote, cache.clone(), agent).await;
+        let agent = Arc::new(agent.map_err(|error| failed(&name, error))?);
 
         tasks.spawn(network::follow(
             client.clone(),

@@ -31,6 +31,7 @@ mod reflect;
 mod remote;
 mod retry_log;
 mod review;
+mod server_release;
 mod servers;
 mod sources;
 

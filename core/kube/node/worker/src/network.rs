@@ -116,8 +116,8 @@ impl StreamedObjects {
         Self { feeder, kind, known: BTreeSet::new() }
     }
 
-    /// Reads the stream from any server that answers, until one refuses it: servers of earlier releases have no such
-    /// stream, and nodes with their shared secret may not read it.
+    /// Reads the stream from any server that answers, until a server refuses the stream, as it does while this node has
+    /// no certificate or has not registered.
     pub(crate) async fn follow_while_served(
         &mut self,
         client: &Client,

@@ -2,14 +2,12 @@
 //! pods on other machines. Also for a node whose WebAssembly guests have to be kept from them.
 
 use crate::network::{RETRY_INTERVAL, StreamedObjects};
-use crate::reflect::reflect;
 use quorate_agent::PodAddresses;
-use quorate_api_client::{Client, Selection};
+use quorate_api_client::Client;
 use quorate_reconcile::{Cache, Feeder, SyncingCache};
 use quorate_seams::SharedClock;
 use quorate_types::{GroupKind, ObjectKey};
 use std::sync::Arc;
-use tokio::sync::watch;
 
 /// The stream of nodes, reduced to what leads to their pods.
 const PATH: &str = "/quorate/network/nodes";
@@ -31,11 +29,7 @@ pub(crate) async fn follow(
         feeder.mark_synced(&kind());
         wait_for_node(&own, &name, |pods| pods == Pods::Routed).await;
     }
-    let mut streamed = StreamedObjects::new(Arc::clone(&feeder), kind());
-    streamed.follow_while_served(&client, PATH, &clock).await;
-    drop(streamed);
-    // Servers of earlier releases have only whole objects.
-    reflect(client, feeder, Selection::of(kind()), |_| true, watch::Sender::default()).await;
+    follow_stream(&client, feeder, &clock).await;
 }
 
 /// Fills a cache with all nodes where [`follow`] does not. `assigned` has the node's own cache and its name, if that
@@ -50,10 +44,14 @@ pub(crate) async fn follow_addresses(
         let own = own.wait_for_sync().await;
         wait_for_node(&own, &name, |pods| pods == Pods::OnLoopback).await;
     }
+    follow_stream(&client, feeder, &clock).await;
+}
+
+async fn follow_stream(client: &Client, feeder: Arc<Feeder>, clock: &SharedClock) {
     let mut streamed = StreamedObjects::new(feeder, kind());
-    // The stream is refused until the node has registered, and this node may not list whole objects instead.
+    // The stream is refused until the node has registered.
     loop {
-        streamed.follow_while_served(&client, PATH, &clock).await;
+        streamed.follow_while_served(client, PATH, clock).await;
         clock.sleep(RETRY_INTERVAL).await;
     }
 }

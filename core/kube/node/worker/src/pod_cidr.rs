@@ -18,7 +18,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The range is kept twice: in a record with a checksum, and in the plain file that earlier releases read.
+/// The range is kept twice: in a record with a checksum, and in a plain file, for when that record is damaged. Old
+/// directories have only the plain file.
 const CHECKSUMMED_FILE: &str = "pod-addresses.json";
 const PLAIN_FILE: &str = "pod-addresses";
 /// Pause between two attempts to reach a server.
@@ -138,13 +139,12 @@ async fn register(
     Ok(given(&node))
 }
 
-/// The ranges in the annotations of the namespace `default`. Servers that do not let nodes read it know only default
-/// ranges.
+/// The ranges in the annotations of the namespace `default`. A cluster without that namespace has only default ranges.
 async fn declared_cidrs(client: &Client) -> Result<DeclaredCidrs, ObjectError> {
     match client.get(&GroupKind::new("", "Namespace"), &ObjectKey::cluster("default")).await {
         Ok(namespace) => Ok(DeclaredCidrs::from_annotations(&namespace.metadata.annotations)),
-        Err(error @ ObjectError::Store(_)) => Err(error),
-        Err(_) => Ok(DeclaredCidrs::default()),
+        Err(error) if error.is_not_found() => Ok(DeclaredCidrs::default()),
+        Err(error) => Err(error),
     }
 }
 
@@ -164,7 +164,7 @@ mod tests {
         let found = || load(&OsDisk, dir.path()).unwrap().map(|range| range.to_string());
         assert_eq!(found(), None);
         fs::write(dir.path().join(PLAIN_FILE), range).unwrap();
-        assert_eq!(found().as_deref(), Some(range), "as earlier releases wrote it");
+        assert_eq!(found().as_deref(), Some(range), "as in an old directory");
         for file in [CHECKSUMMED_FILE, PLAIN_FILE] {
             save(&OsDisk, dir.path(), range).unwrap();
             let path = dir.path().join(file);

@@ -10,7 +10,7 @@ use quorate_kinds::k8s_openapi::api::authentication::v1::{TokenRequest, TokenReq
 use quorate_macros::async_impl;
 use quorate_resources::{DeleteOptions, Error, Object};
 use quorate_seams::Seams;
-use quorate_store::Error as StoreError;
+use quorate_store::{Certainty, Error as StoreError};
 use quorate_types::{GroupKind, ObjectKey};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -167,8 +167,8 @@ pub(crate) async fn post<T: DeserializeOwned>(
     };
     let body = serde_json::to_vec(request).map_err(malformed)?;
     let answer = client.channel().ask(&Call::new(Method::POST, path.as_str(), body)).await;
-    let unavailable = |reason: String| Error::Store(StoreError::unavailable(reason));
-    let (status, answer) = answer.map_err(|lost| unavailable(lost.to_string()))?;
+    let (status, answer) =
+        answer.map_err(|lost| Error::Store(StoreError::unavailable(lost.to_string())))?;
     if status.is_success() {
         return Ok(serde_json::from_slice(&answer).map_err(malformed)?);
     }
@@ -177,7 +177,9 @@ pub(crate) async fn post<T: DeserializeOwned>(
     let reason = reason.unwrap_or_else(|| format!("the server responded with status {status}"));
     let error = match status.as_u16() {
         404 => Error::NotFound { kind, key },
-        429 | 500.. => unavailable(reason),
+        429 | 500.. => {
+            Error::Store(StoreError::decode_unavailable(reason, Certainty::DefinitelyNot))
+        }
         _ => Error::Denied { kind, key, reason },
     };
     Err(PostError { error, is_node_deleted: is_node_deleted(&details) })
@@ -185,12 +187,8 @@ pub(crate) async fn post<T: DeserializeOwned>(
 
 /// Whether a `Status` refuses the certificate of a deleted node.
 fn is_node_deleted(status: &Value) -> bool {
-    if let Some(causes) = status["details"]["causes"].as_array() {
-        return causes.iter().any(|cause| cause["reason"] == "NodeDeleted");
-    }
-    // Servers of release 0.3 give no cause, only this text.
-    let message = status["message"].as_str().unwrap_or_default();
-    message.starts_with("the certificate has ended with its node")
+    let mut causes = status["details"]["causes"].as_array().into_iter().flatten();
+    causes.any(|cause| cause["reason"] == "NodeDeleted")
 }
 
 #[cfg(test)]
@@ -199,12 +197,12 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_deleted_node_is_known_by_the_cause_or_by_the_text_of_an_older_server() {
+    fn a_deleted_node_is_known_by_the_cause_alone() {
         let text = "the certificate has ended with its node \"a\", which was deleted";
         let with_cause = |message: &str, reason: &str| json!({ "message": message, "details": { "causes": [{ "reason": reason }] } });
         assert!(is_node_deleted(&with_cause("other words", "NodeDeleted")));
         assert!(!is_node_deleted(&with_cause(text, "Other")));
-        assert!(is_node_deleted(&json!({ "message": text, "details": { "name": "a" } })));
+        assert!(!is_node_deleted(&json!({ "message": text, "details": { "name": "a" } })));
         assert!(!is_node_deleted(&json!({ "message": "Unauthorized" })));
     }
 }

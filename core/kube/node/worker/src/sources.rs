@@ -51,16 +51,10 @@ impl Sources {
     }
 
     /// Watches the ConfigMap `coredns-custom` from now on. Returns once it has been read, so that the DNS server never
-    /// denies its names, but does not wait for servers of earlier releases, which refuse it to nodes.
+    /// denies its names, or after a time limit.
     pub(crate) async fn fetch_custom_dns(&mut self) {
         let source = custom_dns();
-        if self.followed.contains_key(&source) {
-            return;
-        }
-        self.followed.insert(source.clone(), self.follow(&source));
-        let selection = selection(&source);
-        let listed = timeout(&*self.clock, SYNC_TIMEOUT, self.client.list(&selection)).await;
-        if listed.is_some_and(|listed| listed.is_ok()) {
+        if !self.followed.contains_key(&source) {
             self.follow_all([source].into()).await;
         }
     }

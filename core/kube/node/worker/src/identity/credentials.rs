@@ -95,7 +95,7 @@ impl Credentials {
 fn verifier(authority: &CertificateDer<'static>) -> Result<Arc<dyn ClientCertVerifier>, Cause> {
     // Servers renew the certificate of the authority for the same key, and this copy may be older.
     let verifier = Verifier::new(vec![authority.clone()])?.ignore_dates_of_roots();
-    // Servers of earlier releases authenticate with a token instead.
+    // Monitoring authenticates with a bearer token instead.
     Ok(Arc::new(verifier.allow_unauthenticated()))
 }
 

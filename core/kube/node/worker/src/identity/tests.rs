@@ -165,3 +165,29 @@ fn a_damaged_file_is_set_aside_and_an_intact_key_is_kept() {
     assert!(key.contains("PRIVATE KEY") && dir.path().join("node.pem.damaged").exists());
     assert_eq!(key_after(&format!("{key}-----BEGIN CERTIFICATE-----\nMII")), key);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_whose_directory_has_no_credentials_gets_its_first_certificate_for_the_shared_token()
+{
+    let fixture = Fixture::new().await;
+    let shared = "0123456789abcdef0123456789abcdef";
+    JoinTokens::new(fixture.objects.clone()).share(shared).await.unwrap();
+    // What release 0.1.0 has left: a Node object and a journal, but neither a key nor a record of a certificate.
+    let annotations = serde_json::json!({ crate::kubelet_api::CERTIFICATE: "0".repeat(64) });
+    let metadata = serde_json::json!({ "name": "edge", "annotations": annotations });
+    let node = serde_json::json!({ "apiVersion": "v1", "kind": "Node", "metadata": metadata });
+    fixture.objects.create(Object::from_value(node).unwrap()).await.unwrap();
+    let node_dir = fixture.dir.path().join("edge");
+    std::fs::create_dir_all(node_dir.join("journal")).unwrap();
+
+    let identity = Identity::open("edge", &node_dir, &fixture.seams).unwrap();
+    let client = fixture.client(&identity, shared);
+    identity.join(&client).await.unwrap();
+    assert!(!identity.has_certificate(), "it starts without waiting for a server");
+    let _keeping = spawn(identity.clone().keep(client.clone()));
+    quorate_test_support::eventually("it has a certificate", async || identity.has_certificate())
+        .await;
+    read(&client).await.unwrap();
+    assert!(server_release::check(&client, "edge", &fixture.seams.clock).await.unwrap());
+    fixture.server.stop().await;
+}

@@ -9,7 +9,7 @@ use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use quorate_agent::LogOptions;
 use quorate_api_client::{Call, Channel, ClientIdentity, ClientOptions, Unanswered};
-use quorate_executor::{ExecSession, ExecSpec};
+use quorate_executor::{ExecConfig, ExecSession};
 use quorate_kinds::Pod;
 use quorate_reconcile::{Cache, Snapshot};
 use quorate_seams::SharedClock;
@@ -33,14 +33,12 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(15);
 pub struct NodeClient {
     cache: Arc<Cache>,
     pub(crate) clock: SharedClock,
-    /// The secret that is shared with nodes that have no certificate.
-    secret: Option<String>,
-    /// The certificate by which all other nodes recognize this server.
-    pub(crate) server: Option<ClientIdentity>,
+    /// The certificate by which nodes recognize this server.
+    pub(crate) server: ClientIdentity,
     pub(crate) tunnels: Option<Tunnels>,
 }
 
-/// Leaves out the secret.
+/// Leaves out the server's key.
 impl fmt::Debug for NodeClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NodeClient").field("cache", &self.cache).finish_non_exhaustive()
@@ -48,17 +46,10 @@ impl fmt::Debug for NodeClient {
 }
 
 impl NodeClient {
-    /// Access to nodes that joined with a token of this secret and have no certificate of their own.
+    /// Nodes require the certificate of a server, which `Authority::node_client` issues.
     #[must_use]
-    pub fn new(cache: Arc<Cache>, clock: SharedClock, secret: impl Into<String>) -> Self {
-        Self { cache, clock, secret: Some(secret.into()), server: None, tunnels: None }
-    }
-
-    /// Adds access to nodes that have a certificate of the cluster's authority. They require a server certificate,
-    /// which `Authority::node_client` issues.
-    #[must_use]
-    pub fn with_certificate(self, server: ClientIdentity) -> Self {
-        Self { server: Some(server), ..self }
+    pub fn new(cache: Arc<Cache>, clock: SharedClock, server: ClientIdentity) -> Self {
+        Self { cache, clock, server, tunnels: None }
     }
 
     /// Adds access to nodes that cannot be dialled.
@@ -67,14 +58,8 @@ impl NodeClient {
         Self { tunnels: Some(tunnels), ..self }
     }
 
-    /// Removes access to nodes without a certificate, so that the secret is never sent.
-    #[must_use]
-    pub fn without_secret(self) -> Self {
-        Self { secret: None, ..self }
-    }
-
     /// The name of the node that runs a pod.
-    pub(crate) fn node_of(&self, pod: &ObjectKey) -> Result<String, NodeError> {
+    fn node_of(&self, pod: &ObjectKey) -> Result<String, NodeError> {
         let found = self.cache.snapshot().get::<Pod>(pod);
         let node = found.and_then(|pod| pod.value.spec.as_ref()?.node_name.clone());
         node.ok_or_else(|| {
@@ -99,7 +84,7 @@ impl NodeClient {
         }
     }
 
-    /// Reads a page such as `metrics`; `None` if the node serves none, like simulated ones and those of earlier releases.
+    /// Reads a page such as `metrics`; `None` if the node serves none, like a simulated node.
     #[cfg(feature = "server")]
     pub(crate) async fn page(&self, node: &str, path: &str) -> Result<Option<Bytes>, NodeError> {
         if certificate_of(&self.cache.snapshot(), node).is_none() {
@@ -128,22 +113,20 @@ impl NodeClient {
         Ok((answer.status(), body.into()))
     }
 
-    /// Streams the log; `None` if the node runs an earlier release, which can only return all of it at once.
+    /// Streams the log of a container.
     pub async fn stream_logs(
         &self,
         pod: &ObjectKey,
         container: &str,
         options: &LogOptions,
         follow: bool,
-    ) -> Result<Option<BoxStream<'static, io::Result<Bytes>>>, NodeError> {
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, NodeError> {
         let request = if follow { Request::Follow } else { Request::Stream };
         let call = request(pod.clone(), container.to_owned(), options.clone()).call();
         let node = self.node_of(pod)?;
         let call = &call.with(NODE, &node);
         match self.send(&node, |it| async move { it.try_upgrade(call, PROTOCOL).await }).await? {
-            Ok(output) => Ok(Some(try_unfold(output, next_chunk).boxed())),
-            // Such nodes have no certificate.
-            Err((StatusCode::NOT_FOUND, _)) if self.secret.is_some() => Ok(None),
+            Ok(output) => Ok(try_unfold(output, next_chunk).boxed()),
             Err((_, reason)) => Err(NodeError::new(&node, reason)),
         }
     }
@@ -153,7 +136,7 @@ impl NodeClient {
         &self,
         pod: &ObjectKey,
         container: &str,
-        exec: &ExecSpec,
+        exec: &ExecConfig,
     ) -> Result<ExecSession, NodeError> {
         let request = Request::Exec(pod.clone(), container.to_owned(), exec.clone());
         self.open(pod, request.call()).await.map(session::join)
@@ -220,8 +203,8 @@ impl NodeClient {
     }
 
     /// A channel to a node. It verifies the node's certificate and presents that of the server.
-    pub fn channel(&self, node: &str) -> Result<Channel, NodeError> {
-        let (address, trust) = endpoint::of(&self.cache.snapshot(), node, self.secret.is_some())
+    pub(crate) fn channel(&self, node: &str) -> Result<Channel, NodeError> {
+        let (address, trust) = endpoint::of(&self.cache.snapshot(), node)
             .map_err(|reason| NodeError::new(node, reason))?;
         let (url, address) = match address {
             Ok(address) => (format!("https://{address}"), Some(address)),
@@ -231,15 +214,8 @@ impl NodeClient {
             Err(reason) => return Err(NodeError::new(node, reason)),
         };
         let routes = self.tunnels.as_ref().map(|it| routes::to(node, address, it, &self.clock));
-        let options = ClientOptions::new([url]).map(|options| options.trust(trust));
-        let options = options.and_then(|options| match &self.secret {
-            Some(secret) => options.token(secret),
-            None => Ok(options),
-        });
-        let mut options = options.map_err(|error| NodeError::new(node, error))?;
-        if let Some(server) = &self.server {
-            options = options.identity(server.clone());
-        }
+        let options = ClientOptions::new([url]).map_err(|error| NodeError::new(node, error))?;
+        let options = options.trust(trust).identity(self.server.clone());
         Channel::with_routes(options, self.clock.clone(), routes.unwrap_or_default())
             .map_err(|error| NodeError::new(node, error))
     }

@@ -10,17 +10,15 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::LazyLock;
 
 /// What tells this machine from others. Nodes report the same file.
-static BOOT_ID: LazyLock<String> = LazyLock::new(|| {
+pub(super) static BOOT_ID: LazyLock<String> = LazyLock::new(|| {
     let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
     text.unwrap_or_default().trim().to_owned()
 });
 
-/// The address of a node or why that must not be dialled, and the certificate to expect. Nodes that `share_secret` may be
-/// of release 0.1.0, which reports no boot ID.
+/// The address of a node or why that must not be dialled, and the certificate to expect.
 pub(crate) fn of(
     snapshot: &Snapshot,
     node: &str,
-    share_secret: bool,
 ) -> Result<(Result<SocketAddr, ContextError>, Trust), ContextError> {
     let missing = || "has not published the address that serves its pods' logs".to_owned();
     let node = snapshot.get::<Node>(&ObjectKey::cluster(node)).ok_or_else(missing)?;
@@ -29,7 +27,7 @@ pub(crate) fn of(
         certificate.zip(published(&node.value)).ok_or_else(missing)?;
     let info = node.value.status.as_ref().and_then(|status| status.node_info.as_ref());
     let boot_id = info.map_or("", |info| info.boot_id.as_str());
-    let is_here = boot_id == BOOT_ID.as_str() || (boot_id.is_empty() && share_secret);
+    let is_here = boot_id == BOOT_ID.as_str();
     let address = check(host, is_here).map(|address| SocketAddr::new(address, port));
     Ok((address, Trust::Certificate(certificate)))
 }

@@ -19,7 +19,8 @@ mod server;
 mod session;
 mod tunnel;
 
-pub use authentication::{Authenticator, ClusterTrust};
+pub use authentication::Authenticator;
+pub(crate) use authentication::ClusterTrust;
 pub use client::NodeClient;
 pub use error::NodeError;
 #[cfg(feature = "server")]
@@ -29,7 +30,7 @@ pub use server::NodeServer;
 pub use tunnel::Tunnels;
 
 /// The annotation of a node that contains the fingerprint of its serving certificate.
-pub const CERTIFICATE: &str = "quorate.dev/agent-certificate";
+pub(crate) const CERTIFICATE: &str = "quorate.dev/agent-certificate";
 
 /// The protocol of upgraded connections between servers and nodes.
 const PROTOCOL: &str = "quorate-pod";

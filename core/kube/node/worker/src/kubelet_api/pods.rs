@@ -2,18 +2,17 @@
 //!
 //! Pods in this process are reached through its agents, all others through the nodes that run them.
 
-use crate::kubelet_api::{NodeClient, NodeError, Tunnels};
+use crate::kubelet_api::{NodeClient, Tunnels};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{SinkExt, StreamExt};
 use quorate_agent::{Agent, LogOptions, NodePage};
 use quorate_api_client::{Channel, ClientOptions, OptionsError, Trust};
-use quorate_executor::{ExecEvent, ExecSession, ExecSpec};
+use quorate_executor::{ExecConfig, ExecEvent, ExecSession};
 use quorate_kinds::Pod;
 use quorate_macros::async_impl;
 use quorate_reconcile::Cache;
 use quorate_seams::Task;
-use quorate_server::access::JoinTokens;
 use quorate_server::{
     LogQuery, PodCommand, PodConnection, PodLogs, PodOutput, PodSession, PodStreamError, PodStreams,
 };
@@ -35,32 +34,29 @@ pub struct Pods {
 }
 
 /// The nodes that have joined the cluster. They recognize servers by a certificate that the cluster's authority has
-/// signed. The shared secret, which nodes of earlier releases use instead, is sent only to those nodes.
+/// signed.
 #[derive(Debug)]
 pub struct RemoteNodes {
-    /// For nodes that have a certificate of their own.
-    certified: NodeClient,
-    /// For nodes that may still use the shared secret.
-    others: NodeClient,
-    tokens: JoinTokens,
+    client: NodeClient,
     _renewal: Task<()>,
 }
 
 impl RemoteNodes {
-    /// `client` has both the secret and a certificate, which `renewal` keeps valid.
-    pub fn new(client: NodeClient, tokens: JoinTokens, renewal: Task<()>) -> Self {
-        Self {
-            certified: client.clone().without_secret(),
-            others: client,
-            tokens,
-            _renewal: renewal,
-        }
+    /// `renewal` keeps the certificate of `client` valid.
+    pub fn new(client: NodeClient, renewal: Task<()>) -> Self {
+        Self { client, _renewal: renewal }
+    }
+
+    /// The client for these nodes.
+    #[must_use]
+    pub fn client(&self) -> &NodeClient {
+        &self.client
     }
 
     /// The tunnels that the client uses.
     #[must_use]
     pub fn tunnels(&self) -> Option<&Tunnels> {
-        self.certified.tunnels.as_ref()
+        self.client.tunnels.as_ref()
     }
 
     /// Uses the tunnels of the other servers, too. `urls` has those of all by name, and `own` is that of this one.
@@ -70,24 +66,11 @@ impl RemoteNodes {
         trust: Trust,
         urls: watch::Receiver<BTreeMap<String, String>>,
     ) -> Result<(), OptionsError> {
-        if let NodeClient { tunnels: Some(tunnels), server: Some(identity), clock, .. } =
-            &self.certified
-        {
+        if let NodeClient { tunnels: Some(tunnels), server: identity, clock, .. } = &self.client {
             let options = ClientOptions::new([own])?.trust(trust).identity(identity.clone());
             tunnels.set_peers(Channel::new(options, clock.clone())?, urls);
         }
         Ok(())
-    }
-
-    /// The client for the node that runs a pod.
-    pub async fn client_of(&self, pod: &ObjectKey) -> Result<&NodeClient, NodeError> {
-        self.client(&self.certified.node_of(pod)?).await
-    }
-
-    async fn client(&self, node: &str) -> Result<&NodeClient, NodeError> {
-        let shares_secret = self.tokens.are_shared_by(node).await;
-        let shares_secret = shares_secret.map_err(|error| NodeError::new(node, error))?;
-        Ok(if shares_secret { &self.others } else { &self.certified })
     }
 }
 
@@ -115,7 +98,7 @@ impl Pods {
         }
         let unknown = || message(quorate_agent::Error::NoPod(pod.clone()));
         let remote = self.remote.as_ref().ok_or_else(unknown)?;
-        Ok(Node::Remote(remote.client_of(pod).await.map_err(message)?))
+        Ok(Node::Remote(&remote.client))
     }
 }
 
@@ -163,7 +146,8 @@ impl PodLogs for Pods {
             Node::Local(agent) if follow => agent.follow_run_logs(pod, container, options),
             Node::Local(agent) => agent.stream_logs(pod, container, options).await,
             Node::Remote(node) => {
-                return node.stream_logs(pod, container, &options, follow).await.map_err(message);
+                let output = node.stream_logs(pod, container, &options, follow).await;
+                return output.map(Some).map_err(message);
             }
         };
         output.map(Some).map_err(message)
@@ -179,7 +163,7 @@ impl PodStreams for Pods {
         command: &PodCommand,
     ) -> Result<PodSession, PodStreamError> {
         let PodCommand { command, stdin, tty, size } = command.clone();
-        let exec = ExecSpec { command, tty, stdin, size };
+        let exec = ExecConfig { command, tty, stdin, size, timeout: None };
         let session = match self.node_of(pod).await.map_err(PodStreamError)? {
             Node::Local(agent) => agent.exec(pod, container, &exec).await.map_err(message),
             Node::Remote(node) => node.exec(pod, container, &exec).await.map_err(message),
@@ -217,9 +201,7 @@ impl PodStreams for Pods {
         match (NodePage::at(path), agent, &self.remote) {
             (Some(page), Some(agent), _) => Ok(Some(agent.page(page).await.into())),
             (Some(_), None, Some(remote)) => {
-                async { remote.client(node).await?.page(node, path).await }
-                    .await
-                    .map_err(PodStreamError::of)
+                remote.client.page(node, path).await.map_err(PodStreamError::of)
             }
             _ => Ok(None),
         }

@@ -3,7 +3,7 @@
 use percent_encoding::percent_decode_str;
 use quorate_agent::LogOptions;
 use quorate_api_client::Call;
-use quorate_executor::{ExecSpec, TerminalSize};
+use quorate_executor::{ExecConfig, TerminalSize};
 use quorate_types::ObjectKey;
 
 /// A request about a pod.
@@ -14,15 +14,15 @@ pub(crate) enum Request {
     Stream(ObjectKey, String, LogOptions),
     /// Like `Stream`, and continued with new output until the pod ends.
     Follow(ObjectKey, String, LogOptions),
-    Exec(ObjectKey, String, ExecSpec),
+    Exec(ObjectKey, String, ExecConfig),
     /// The flag says whether to attach to standard input as well.
     Attach(ObjectKey, String, bool),
     Connect(ObjectKey, u16),
 }
 
-/// The parameter that names the node for which a request is meant. Releases without it ignore it.
+/// The parameter that names the node for which a request is meant.
 pub(crate) const NODE: &str = "node";
-/// The parameter that marks a connection to a webhook or an aggregated server. Releases without it ignore it.
+/// The parameter that marks a connection to a webhook or an aggregated server.
 pub(crate) const EXTENSION: &str = "extension";
 
 /// The value of a parameter that needs no unescaping.
@@ -118,8 +118,8 @@ fn log_options<'q>(query: impl Iterator<Item = (&'q str, &'q str)>) -> LogOption
     options
 }
 
-fn exec_spec<'q>(query: impl Iterator<Item = (&'q str, &'q str)>) -> ExecSpec {
-    let mut exec = ExecSpec::default();
+fn exec_spec<'q>(query: impl Iterator<Item = (&'q str, &'q str)>) -> ExecConfig {
+    let mut exec = ExecConfig::default();
     for (name, value) in query {
         match name {
             "tty" => exec.tty = value == "true",
@@ -157,12 +157,13 @@ mod tests {
         };
         let size = Some(TerminalSize { columns: 80, rows: 24 });
         let command = ["sh", "-c", "a=1&b %41\n\u{e9}", ""].map(str::to_owned).to_vec();
+        let exec = ExecConfig { command, tty: true, size, ..ExecConfig::default() };
         for wanted in [
             Request::Logs(pod.clone(), main(), logs.clone()),
             Request::Stream(pod.clone(), main(), logs.clone()),
             Request::Follow(pod.clone(), main(), logs),
             Request::Logs(pod.clone(), main(), LogOptions::default()),
-            Request::Exec(pod.clone(), main(), ExecSpec { command, tty: true, stdin: false, size }),
+            Request::Exec(pod.clone(), main(), exec),
             Request::Attach(pod.clone(), main(), true),
             Request::Connect(pod, 8080),
         ] {

@@ -33,7 +33,7 @@ use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use std::convert::Infallible;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -61,12 +61,6 @@ pub struct NodeServer {
 }
 
 impl NodeServer {
-    /// Listens on a free port of this address.
-    #[quorate_macros::boxed]
-    pub async fn open(address: IpAddr) -> io::Result<Self> {
-        Self::new(TcpListener::bind((address, 0)).await?)
-    }
-
     /// Uses a socket that listens already.
     pub fn new(listener: TcpListener) -> io::Result<Self> {
         let address = listener.local_addr()?;
@@ -75,7 +69,8 @@ impl NodeServer {
         let certificate = Fingerprint::of(made.cert.der());
         let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
         let (chain, key) = (vec![made.cert.der().clone()], PrivateKeyDer::from(key));
-        let shown = CertifiedKey::from_der(chain, key, &quorate_tls::provider());
+        let provider = quorate_tls::provider().map_err(io::Error::other)?;
+        let shown = CertifiedKey::from_der(chain, key, &provider);
         let shown = Arc::new(SingleCertAndKey::from(shown.map_err(io::Error::other)?));
         Ok(Self { address, listener, shown, certificate })
     }
@@ -86,7 +81,7 @@ impl NodeServer {
     }
 
     /// The annotation of the node's object by which API servers recognize its certificate.
-    pub fn annotation(&self) -> (String, String) {
+    pub(crate) fn annotation(&self) -> (String, String) {
         (CERTIFICATE.to_owned(), self.certificate.to_string())
     }
 
@@ -102,7 +97,7 @@ impl NodeServer {
     }
 
     /// The same, and also through tunnels that the node keeps open to all servers of this channel.
-    pub fn serve_with_tunnels(
+    pub(crate) fn serve_with_tunnels(
         self,
         agent: Arc<Agent>,
         authenticator: Authenticator,
@@ -207,8 +202,7 @@ impl Handler {
         let (socket, tls) = (socket(stream.get_ref().0), stream.get_ref().1);
         let shown = tls.peer_certificates().and_then(<[_]>::first);
         let is_server = shown.is_some_and(|shown| self.authenticator.trust.is_api_server(shown));
-        let may_be_server = is_server || self.authenticator.trust.verifier().is_none();
-        let errors = socket.filter(|_| may_be_server).map(watch_errors).transpose()?;
+        let errors = socket.filter(|_| is_server).map(watch_errors).transpose()?;
         let admitted: Mutex<Option<(StreamPermit, Option<Session>)>> = Mutex::default();
         let has_asked = AtomicBool::new(false);
         let service = service_fn(|mut request: Request<Incoming>| {
@@ -236,7 +230,7 @@ impl Handler {
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(IDLE_TIMEOUT)
-            .max_buf_size(if may_be_server { MAX_HEADER_BYTES } else { MAX_REFUSED_HEADER_BYTES })
+            .max_buf_size(if is_server { MAX_HEADER_BYTES } else { MAX_REFUSED_HEADER_BYTES })
             .serve_connection(TokioIo::new(stream), service)
             .with_upgrades();
         let mut connection = Box::pin(connection);
@@ -276,7 +270,7 @@ impl Handler {
         page: NodePage,
         is_server: bool,
     ) -> Result<Reply, (StatusCode, String)> {
-        if !is_server && !self.authenticator.has_secret(request.headers()) {
+        if !is_server {
             let header = request
                 .headers()
                 .get(AUTHORIZATION)
@@ -305,7 +299,7 @@ impl Handler {
         is_server: bool,
         arrival: &Arrival,
     ) -> Result<(PodRequest, StreamPermit), (StatusCode, String)> {
-        if !is_server && !self.authenticator.has_secret(request.headers()) {
+        if !is_server {
             let text = "only servers of this node's cluster have access";
             return Err((StatusCode::UNAUTHORIZED, text.to_owned()));
         }

@@ -1,23 +1,56 @@
 //! A node's server with its agent and a scripted executor, and a client of it.
 
 use super::*;
-use crate::kubelet_api::NodeClient;
-use crate::kubelet_api::authentication::NoServers;
+use crate::kubelet_api::endpoint::BOOT_ID;
+use crate::kubelet_api::{ClusterTrust, NodeClient};
 use quorate_agent::AgentOptions;
-use quorate_api_client::Call;
-use quorate_executor::{ExecSpec, SharedExecutor};
+use quorate_api_client::{Call, ClientIdentity};
+use quorate_executor::{ExecConfig, SharedExecutor};
 use quorate_reconcile::Cache;
 use quorate_resources::{GroupKind, Object, Objects};
 use quorate_seams::{Seams, SystemClock};
 use quorate_store::MemoryStore;
 use quorate_test_support::eventually;
 use quorate_test_support::fake_executor::FakeExecutor;
+use quorate_tls::Verifier;
 use quorate_types::ObjectKey;
+use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
+use rustls::pki_types::CertificateDer;
+use rustls::server::danger::ClientCertVerifier;
 use serde_json::{Value, json};
+use std::net::IpAddr;
+use std::sync::LazyLock;
 
-const SECRET: &str = "sesame";
 /// The limit of streams, of which one namespace gets four.
 const LIMIT: usize = 8;
+
+/// The certificate of the cluster's authority, and the identity of a server that the authority has signed.
+static CLUSTER: LazyLock<(CertificateDer<'static>, ClientIdentity)> = LazyLock::new(|| {
+    let (authority_key, key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    let mut authority = CertificateParams::default();
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let root = authority.self_signed(&authority_key).unwrap().der().clone();
+    let mut server = CertificateParams::new(["server".to_owned()]).unwrap();
+    server.distinguished_name.push(rcgen::DnType::CommonName, "server");
+    server.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+    let signed = server.signed_by(&key, &Issuer::new(authority, authority_key)).unwrap();
+    let identity = ClientIdentity::new();
+    identity.replace(&signed.pem(), &key.serialize_pem()).unwrap();
+    (root, identity)
+});
+
+/// Takes every certificate of the cluster's authority for that of a server.
+struct TrustsCluster;
+
+impl ClusterTrust for TrustsCluster {
+    fn verifier(&self) -> Option<Arc<dyn ClientCertVerifier>> {
+        Some(Arc::new(Verifier::new(vec![CLUSTER.0.clone()]).unwrap().allow_unauthenticated()))
+    }
+
+    fn is_api_server(&self, _: &CertificateDer<'_>) -> bool {
+        true
+    }
+}
 
 /// The node `edge`, with a pod `web` in the namespaces `red` and `blue`.
 struct Fixture {
@@ -30,12 +63,16 @@ struct Fixture {
     _dir: tempfile::TempDir,
 }
 
+async fn listening() -> NodeServer {
+    NodeServer::new(TcpListener::bind("127.0.0.1:0").await.unwrap()).unwrap()
+}
+
 fn web(namespace: &str) -> ObjectKey {
     ObjectKey::namespaced(namespace, "web")
 }
 
-fn hang() -> ExecSpec {
-    ExecSpec { command: vec!["/bin/hang".to_owned()], ..ExecSpec::default() }
+fn hang() -> ExecConfig {
+    ExecConfig { command: vec!["/bin/hang".to_owned()], ..ExecConfig::default() }
 }
 
 async fn create(objects: &Objects, value: Value) -> Object {
@@ -61,13 +98,14 @@ async fn control_plane(node: &str) -> Objects {
 
 /// A client for which a node of this name has published an address and a fingerprint.
 async fn client(name: &str, address: SocketAddr, fingerprint: &str) -> NodeClient {
-    client_and_objects(name, address, fingerprint).await.0
+    client_and_objects(name, address, fingerprint, &BOOT_ID).await.0
 }
 
 async fn client_and_objects(
     name: &str,
     address: SocketAddr,
     fingerprint: &str,
+    boot_id: &str,
 ) -> (NodeClient, Objects) {
     let objects = control_plane(name).await;
     let metadata = json!({ "name": name, "annotations": { CERTIFICATE: fingerprint } });
@@ -76,11 +114,12 @@ async fn client_and_objects(
     let status = json!({
         "addresses": [{ "type": "InternalIP", "address": address.ip() }],
         "daemonEndpoints": { "kubeletEndpoint": { "Port": address.port() } },
+        "nodeInfo": { "bootID": boot_id },
     });
     node.body.insert("status".to_owned(), status);
     objects.update_status(node).await.unwrap();
     let cache = Cache::start(objects.clone()).await.unwrap();
-    (NodeClient::new(cache, SystemClock::shared(), SECRET), objects)
+    (NodeClient::new(cache, SystemClock::shared(), CLUSTER.1.clone()), objects)
 }
 
 impl Fixture {
@@ -90,7 +129,7 @@ impl Fixture {
         let executor: SharedExecutor = FakeExecutor::new();
         let mut options = AgentOptions::new("edge", dir.path()).executor(executor);
         options.memory_pressure = None;
-        let agent = Agent::builder(objects, Arc::clone(&cache), options).start().await.unwrap();
+        let agent = Agent::start(objects, Arc::clone(&cache), options).await.unwrap();
         let running = |namespace: &str| {
             let pod = cache.snapshot().object(&GroupKind::new("", "Pod"), &web(namespace))?;
             pod.pointer("/status/phase").filter(|phase| *phase == "Running")?;
@@ -99,11 +138,11 @@ impl Fixture {
         let pod_ip = eventually("running", async || running("blue").and(running("red"))).await;
         let handler = Arc::new(Handler {
             agent: Arc::new(agent),
-            authenticator: Authenticator::new(NoServers, SECRET),
+            authenticator: Authenticator::new(TrustsCluster),
             clock: SystemClock::shared(),
             limits: Limits::new(LIMIT),
         });
-        let server = NodeServer::open([127, 0, 0, 1].into()).await.unwrap();
+        let server = listening().await;
         let (address, fingerprint) = (server.address, server.annotation().1);
         let client = client("edge", address, &fingerprint).await;
         let serving = spawn(server.accept(Arc::clone(&handler)));
@@ -174,16 +213,13 @@ async fn a_node_does_not_answer_for_another_that_has_published_its_address() {
     let misled = client("other", node.address, &node.fingerprint).await;
     let refusal = misled.exec(&web("red"), "main", &hang()).await.err().unwrap().to_string();
     assert!(refusal.contains("that of another node"), "{refusal}");
-
-    // Servers of earlier releases name no node.
-    let call = PodRequest::Exec(web("red"), "main".to_owned(), hang()).call();
-    own.channel("edge").unwrap().upgrade(&call, PROTOCOL).await.unwrap();
+    own.exec(&web("red"), "main", &hang()).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_tunnel_proves_nothing_about_either_end() {
     let (node, _) = Fixture::start().await;
-    let server = NodeServer::open([127, 0, 0, 1].into()).await.unwrap();
+    let server = listening().await;
     let (accept, tunnels) = (
         server.through_tunnels(node.handler.clone()),
         crate::kubelet_api::Tunnels::new(&Seams::system()),
@@ -197,7 +233,9 @@ async fn a_tunnel_proves_nothing_about_either_end() {
     };
     let own = client("edge", nowhere, &server.annotation().1).await;
     assert_eq!(exec(own.clone()).await, Ok(()));
-    let refusal = exec(own.without_secret()).await.unwrap_err();
+    let mut anonymous = own;
+    anonymous.server = ClientIdentity::new();
+    let refusal = exec(anonymous).await.unwrap_err();
     assert!(refusal.contains("only servers of this node's cluster"), "{refusal}");
     let misled = client("edge", nowhere, &node.fingerprint).await.with_tunnels(tunnels.clone());
     let refusal = misled.channel("edge").unwrap().ask(&Call::get("/")).await.unwrap_err().reason;
@@ -208,7 +246,8 @@ async fn a_tunnel_proves_nothing_about_either_end() {
 #[tokio::test]
 async fn a_request_waits_until_a_restarted_node_has_published_its_certificate() {
     let (node, _) = Fixture::start().await;
-    let (client, objects) = client_and_objects("edge", node.address, &"0".repeat(64)).await;
+    let (client, objects) =
+        client_and_objects("edge", node.address, &"0".repeat(64), &BOOT_ID).await;
     let (pod, command) = (web("red"), hang());
     let mut exec = Box::pin(client.exec(&pod, "main", &command));
     assert!(
@@ -232,17 +271,17 @@ async fn a_node_serves_nothing_but_its_pods() {
 
 #[tokio::test]
 async fn a_loopback_address_counts_only_with_the_boot_id_of_this_machine() {
-    let server = NodeServer::open([127, 0, 0, 1].into()).await.unwrap();
-    let certified = client("edge", server.address, &server.annotation().1).await.without_secret();
-    let refusal = certified.channel("edge").unwrap_err().to_string();
+    let server = listening().await;
+    let (client, _) =
+        client_and_objects("edge", server.address, &server.annotation().1, "other").await;
+    let refusal = client.channel("edge").unwrap_err().to_string();
     assert!(refusal.contains("has the loopback address 127.0.0.1"), "{refusal}");
 }
 
 #[tokio::test]
 async fn a_redirect_of_a_node_is_not_followed() {
-    let NodeServer { listener, address, shown, certificate } =
-        NodeServer::open([127, 0, 0, 1].into()).await.unwrap();
-    let tls = Authenticator::new(NoServers, SECRET).tls(shown).unwrap();
+    let NodeServer { listener, address, shown, certificate } = listening().await;
+    let tls = Authenticator::new(TrustsCluster).tls(shown).unwrap();
     let requests = Arc::new(Mutex::new(0));
     let counted = Arc::clone(&requests);
     let _serving = spawn(async move {

@@ -16,7 +16,7 @@ use tokio::io::AsyncReadExt;
 use tokio::sync::watch;
 
 const RETRY: Backoff = Backoff { base: Duration::from_millis(100), limit: Duration::from_secs(4) };
-/// The same for a server of an earlier release, and for a URL that has never worked although others do.
+/// The same for a server that refuses the tunnel, and for a URL that has never worked although others do.
 const SLOW_RETRY: Backoff = Backoff { limit: Duration::from_secs(30), ..RETRY };
 /// The time limit for the ID of the server, which follows its response.
 const ID_TIMEOUT: Duration = Duration::from_secs(15);
