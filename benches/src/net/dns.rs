@@ -3,9 +3,9 @@
 use super::machine::{Machine, ProxiedServices};
 use super::{Rounds, busy, many, print};
 use crate::Outcome;
-use quorate::network::ProxyMode;
 use quorate::seams::Seams;
 use quorate_agent::dns::{DnsOptions, DnsServer, LiveZone, Upstreams};
+use quorate_network::ProxyMode;
 use std::net::SocketAddr;
 
 const SERVICES: usize = 5000;

@@ -7,7 +7,7 @@ use super::machine::{HeldProcess, Machine, Pod, ProxiedServices};
 use super::{ROLE, many, print, until};
 use crate::Outcome;
 use crate::usage::mib;
-use quorate::network::ProxyMode;
+use quorate_network::ProxyMode;
 use std::env;
 use std::net::SocketAddrV4;
 use tokio::process::Command;

@@ -4,12 +4,12 @@
 use super::pod::PORT;
 use super::{ROLE, WAIT_TIMEOUT, limited, reached, until};
 use crate::Outcome;
-use quorate::kinds::registry;
-use quorate::network::{Proxy, ProxyMode};
-use quorate::reconcile::{Cache, Feeder};
 use quorate::resources::Object;
 use quorate::seams::Seams;
+use quorate_kinds::registry;
+use quorate_network::{Proxy, ProxyMode};
 use quorate_pod_network::{Error, PodNetwork, ServiceRules, Subnet};
+use quorate_reconcile::{Cache, Feeder};
 use serde_json::{Value, json};
 use std::env;
 use std::fs::File;

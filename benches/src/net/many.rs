@@ -3,7 +3,7 @@
 use super::machine::{Machine, Pod, ProxiedServices};
 use super::{Rounds, print, ratios};
 use crate::Outcome;
-use quorate::network::ProxyMode;
+use quorate_network::ProxyMode;
 use std::net::SocketAddrV4;
 
 const FEW: usize = 10;

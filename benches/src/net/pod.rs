@@ -1,7 +1,7 @@
 //! The server in the benches' pods. The first byte of a connection selects what it does.
 
 use crate::Outcome;
-use quorate::seams::TaskSet;
+use quorate_seams::TaskSet;
 use std::io;
 use std::net::Ipv4Addr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -4,7 +4,7 @@
 use super::machine::{Machine, Pod, ProxiedServices};
 use super::{Rounds, busy, print, ratios, relay, start};
 use crate::{Failure, Outcome};
-use quorate::network::ProxyMode;
+use quorate_network::ProxyMode;
 use std::net::SocketAddrV4;
 
 /// Number of connections per measurement.

@@ -2,6 +2,7 @@
 
 mod calls;
 mod faults;
+mod harness;
 mod inserts;
 mod lookups;
 mod overload;

@@ -1,15 +1,15 @@
 //! `faults`: the leader of five processes with the default settings is half broken, while each of them writes.
 
-mod cluster;
 mod disk;
 mod network;
 pub(crate) mod process;
+mod writers;
 
 use super::Options;
 use crate::Outcome;
 use crate::figure::print;
-use cluster::Cluster;
 use std::time::Instant;
+use writers::Writers;
 
 #[derive(Clone, Copy)]
 enum Fault {
@@ -29,18 +29,18 @@ pub(super) async fn run(options: &Options) -> Outcome<()> {
         let mut pauses = Vec::new();
         let mut handovers = Vec::new();
         for _ in 0..options.rounds {
-            let mut cluster = Cluster::start(&options.dir).await?;
-            let leader = cluster.settle().await?;
+            let mut writers = Writers::start(&options.dir).await?;
+            let leader = writers.settle().await?;
             match fault {
-                Fault::ClosedPort => cluster.network.close_port(leader).await?,
-                Fault::LostLargePackets => cluster.network.lose_large_packets(leader).await?,
-                Fault::HungDisk => cluster.hang_disk(leader).await?,
+                Fault::ClosedPort => writers.network.close_port(leader).await?,
+                Fault::LostLargePackets => writers.network.lose_large_packets(leader).await?,
+                Fault::HungDisk => writers.hang_disk(leader).await?,
             }
-            let recovery = cluster.recover(leader, Instant::now()).await;
+            let recovery = writers.recover(leader, Instant::now()).await;
             let recovery = recovery.map_err(|error| format!("{name}: {error}"))?;
             pauses.push(recovery.longest_pause.as_secs_f64());
             handovers.push(recovery.handover.as_secs_f64());
-            cluster.stop().await?;
+            writers.stop().await?;
         }
         print(format!("{name}: longest pause of writes"), "s", pauses);
         print(format!("{name}: another instance leads after"), "s", handovers);

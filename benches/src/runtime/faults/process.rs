@@ -3,9 +3,9 @@
 
 use super::disk::HangingDisk;
 use crate::Outcome;
+use crate::runtime::harness::{Role, log_if_asked};
 use quorate_runtime::{Instance, State, StateMachine, Table};
 use quorate_seams::{Seams, spawn_detached};
-use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -15,13 +15,6 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(20);
 const NOTE_BYTES: usize = 2000;
 
 const NOTES: Table<u32, String> = Table::new("notes");
-
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Role {
-    Leader,
-    Voter,
-    Other,
-}
 
 struct Notes;
 
@@ -39,10 +32,7 @@ impl StateMachine for Notes {
 }
 
 pub(crate) async fn run() -> Outcome<()> {
-    if std::env::var_os("RUST_LOG").is_some() {
-        let filter = tracing_subscriber::EnvFilter::from_default_env();
-        tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
-    }
+    log_if_asked();
     let disk = HangingDisk::default();
     let seams = Seams { disk: Arc::new(disk.clone()), ..Seams::system() };
     let input = std::thread::spawn(move || std::io::stdin().lines().for_each(|_| disk.hang()));
@@ -57,20 +47,10 @@ pub(crate) async fn run() -> Outcome<()> {
         let notes = notes.clone();
         drop(spawn_detached(async move {
             if notes.execute(command).await.is_ok() {
-                println!("{}", serde_json::json!(role(&instance)));
+                println!("{}", serde_json::json!(Role::of(&instance)));
             }
         }));
         sleep(WRITE_INTERVAL).await;
     }
     Ok(())
-}
-
-fn role(instance: &Instance) -> Role {
-    if instance.is_leader() {
-        Role::Leader
-    } else if instance.is_voter() {
-        Role::Voter
-    } else {
-        Role::Other
-    }
 }

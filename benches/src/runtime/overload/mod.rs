@@ -1,14 +1,14 @@
 //! `overload` and `saturation`: five processes with the default settings send more commands than the cluster can apply.
 
-mod cluster;
 mod message;
 pub(crate) mod process;
+mod senders;
 
 use super::Options;
 use crate::Outcome;
 use crate::figure::{print, print_count};
-use cluster::{Cluster, PROCESSES};
 use message::{Counts, Load};
+use senders::{PROCESSES, Senders};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -46,15 +46,15 @@ impl Interval {
 
 /// Acknowledged commands beyond the capacity, in relation to the peak of the same round.
 pub(super) async fn overload(options: &Options) -> Outcome<()> {
-    let mut cluster = Cluster::start(&options.dir).await?;
+    let mut senders = Senders::start(&options.dir).await?;
     for (name, cost) in WORKLOADS {
         let mut peaks = Vec::new();
         let mut overloads = FACTORS.map(|_| Vec::new());
         for _ in 0..options.rounds {
-            let peak = peak(&mut cluster, cost).await?;
+            let peak = peak(&mut senders, cost).await?;
             for (factor, intervals) in FACTORS.iter().zip(&mut overloads) {
                 let load = steady(factor * peak.rate(), cost);
-                intervals.push(measure(&mut cluster, load, WARM_UP, MEASURING_TIME).await?);
+                intervals.push(measure(&mut senders, load, WARM_UP, MEASURING_TIME).await?);
             }
             peaks.push(peak);
         }
@@ -86,14 +86,14 @@ fn print_overload(name: &str, intervals: &[Interval], peaks: &[Interval]) {
 
 /// Elections and lost grants at twice the capacity, while other threads use every core.
 pub(super) async fn saturation(options: &Options) -> Outcome<()> {
-    let mut cluster = Cluster::start(&options.dir).await?;
-    let capacity = peak(&mut cluster, Duration::ZERO).await?.rate();
-    let before = cluster.counts().await?;
+    let mut senders = Senders::start(&options.dir).await?;
+    let capacity = peak(&mut senders, Duration::ZERO).await?.rate();
+    let before = senders.counts().await?;
     let spinning = Spinning::start()?;
     let load = steady(2.0 * capacity, Duration::ZERO);
-    let interval = measure(&mut cluster, load, Duration::ZERO, SATURATION_TIME).await?;
+    let interval = measure(&mut senders, load, Duration::ZERO, SATURATION_TIME).await?;
     drop(spinning);
-    let all = cluster.counts().await?.since(before);
+    let all = senders.counts().await?.since(before);
 
     let name = "five minutes at full load, with all cores busy";
     print(format!("{name}: acknowledged commands"), "/s", [interval.rate()]);
@@ -107,11 +107,11 @@ fn steady(rate: f64, cost: Duration) -> Load {
     Load::Steady { rate: rate / PROCESSES as f64, cost }
 }
 
-async fn peak(cluster: &mut Cluster, cost: Duration) -> Outcome<Interval> {
+async fn peak(senders: &mut Senders, cost: Duration) -> Outcome<Interval> {
     let mut intervals = Vec::new();
     for callers in CALLERS {
         let load = Load::Callers { callers, cost };
-        intervals.push(measure(cluster, load, PEAK_WARM_UP, PEAK_TIME).await?);
+        intervals.push(measure(senders, load, PEAK_WARM_UP, PEAK_TIME).await?);
     }
     let best = intervals.into_iter().max_by(|a, b| a.rate().total_cmp(&b.rate()));
     Ok(best.ok_or("nothing was measured")?)
@@ -119,20 +119,20 @@ async fn peak(cluster: &mut Cluster, cost: Duration) -> Outcome<Interval> {
 
 /// Applies a load, and returns once all its commands are answered.
 async fn measure(
-    cluster: &mut Cluster,
+    senders: &mut Senders,
     load: Load,
     warm_up: Duration,
     time: Duration,
 ) -> Outcome<Interval> {
-    cluster.set_load(load).await?;
+    senders.set_load(load).await?;
     sleep(warm_up).await;
-    let before = cluster.counts().await?;
+    let before = senders.counts().await?;
     let began = Instant::now();
     sleep(time).await;
-    let counts = cluster.counts().await?.since(before);
+    let counts = senders.counts().await?.since(before);
     let seconds = began.elapsed().as_secs_f64();
-    cluster.set_load(Load::None).await?;
-    cluster.wait("commands are not answered", Counts::is_answered).await?;
+    senders.set_load(Load::None).await?;
+    senders.wait("commands are not answered", Counts::is_answered).await?;
     Ok(Interval { counts, seconds })
 }
 

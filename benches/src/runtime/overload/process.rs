@@ -2,6 +2,7 @@
 
 use super::message::{Counts, Load};
 use crate::Outcome;
+use crate::runtime::harness::log_if_asked;
 use crate::usage::cpu_seconds;
 use quorate_runtime::machine::Error;
 use quorate_runtime::store::Unavailability;
@@ -54,10 +55,7 @@ impl Drop for Owning {
 }
 
 pub(crate) async fn run() -> Outcome<()> {
-    if std::env::var_os("RUST_LOG").is_some() {
-        let filter = tracing_subscriber::EnvFilter::from_default_env();
-        tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
-    }
+    log_if_asked();
     let instance = Instance::from_env()?.machine(Counter).start().await?;
     let shards = instance.placement::<u32, ()>("shards", Policy::new()).await?;
     shards.insert_all((0..SHARDS).map(|shard| (shard, ()))).await?;

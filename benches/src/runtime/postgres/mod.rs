@@ -2,8 +2,8 @@
 //!
 //! A figure is the CPU time of all processes of one side for one call, less what they take at rest.
 
-mod cluster;
 mod cpu;
+mod instances;
 mod load;
 pub(super) mod process;
 mod server;
@@ -11,9 +11,10 @@ mod shop;
 pub(super) mod sizes;
 
 use crate::{Outcome, figure};
-use cluster::{Caller, Cluster};
 use cpu::Meter;
+use instances::{Caller, Instances};
 use load::{LOADS, Run};
+use process::Request;
 use server::Servers;
 use std::path::{Path, PathBuf};
 
@@ -39,9 +40,9 @@ pub(super) struct Options {
 pub(super) async fn run(options: &Options, rounds: usize, dir: &Path) -> Outcome<()> {
     let rows = options.postgres_rows;
     let servers = Servers::start(&options.postgres_bin, dir, rows).await?;
-    let mut cluster = Cluster::start(dir, rows).await?;
+    let mut instances = Instances::start(dir, rows).await?;
     let their_meter = Meter::at_rest(servers.pids()).await?;
-    let our_meter = Meter::at_rest(cluster.pids()).await?;
+    let our_meter = Meter::at_rest(instances.pids()).await?;
     for (load, callers) in LOADS {
         let name = format!("{}, {}", load.name(), figure::counted(callers, "caller"));
         if !name.contains(&options.postgres_loads) {
@@ -53,7 +54,9 @@ pub(super) async fn run(options: &Options, rounds: usize, dir: &Path) -> Outcome
         for _ in 0..rounds {
             theirs.push(their_meter.micros_per_call(servers.run(run)).await?);
             for (caller, micros) in &mut ours {
-                micros.push(our_meter.micros_per_call(cluster.run(*caller, run)).await?);
+                micros.push(
+                    our_meter.micros_per_call(instances.ask(*caller, Request::Run(run))).await?,
+                );
             }
         }
         figure::print(format!("{name}, PostgreSQL: CPU"), "us", &theirs);
@@ -65,23 +68,25 @@ pub(super) async fn run(options: &Options, rounds: usize, dir: &Path) -> Outcome
         }
     }
     if "idle workers".contains(&options.postgres_loads) {
-        idle_workers(&mut cluster, &our_meter, options.postgres_seconds, rounds).await?;
+        idle_workers(&mut instances, &our_meter, options.postgres_seconds, rounds).await?;
     }
     Ok(())
 }
 
 /// What a job costs beside many idle workers, in turn with one. PostgreSQL has no part in it.
 async fn idle_workers(
-    cluster: &mut Cluster,
+    instances: &mut Instances,
     meter: &Meter,
     seconds: u64,
     rounds: usize,
 ) -> Outcome<()> {
+    let work = |workers| Request::Work { workers, seconds };
     let mut lone = Vec::new();
     let mut ratios = Vec::new();
     for _ in 0..rounds {
-        let one = meter.micros_per_call(cluster.work(1, seconds)).await?;
-        let many = meter.micros_per_call(cluster.work(IDLE_WORKERS, seconds)).await?;
+        let one = meter.micros_per_call(instances.ask(Caller::NonVoter, work(1))).await?;
+        let many =
+            meter.micros_per_call(instances.ask(Caller::NonVoter, work(IDLE_WORKERS))).await?;
         lone.push(one);
         ratios.push(many / one);
     }

@@ -1,6 +1,7 @@
 //! `quorate-bench runtime sizes`: the memory and the disk of instances, with the rows of the comparison with PostgreSQL.
 
-use super::cluster::{Caller, Cluster};
+use super::instances::{Caller, Instances};
+use super::process::Request;
 use crate::Outcome;
 use crate::figure::{counted, print};
 use crate::usage::resident_mib;
@@ -15,16 +16,16 @@ const MIB: f64 = 1024.0 * 1024.0;
 
 pub(crate) async fn run(most_rows: u64, dir: &Path) -> Outcome<()> {
     for rows in [0, most_rows / 10, most_rows] {
-        let mut cluster = Cluster::start(dir, rows).await?;
+        let mut instances = Instances::start(dir, rows).await?;
         sleep(REST).await;
         let name = counted(rows, "row");
-        let leader = resident_mib(cluster.pid(Caller::Leader).await?)?;
+        let leader = resident_mib(instances.pid(Caller::Leader).await?)?;
         print(format!("{name}: memory of the leader"), "MiB", [leader]);
-        let other = resident_mib(cluster.pid(Caller::NonVoter).await?)?;
+        let other = resident_mib(instances.pid(Caller::NonVoter).await?)?;
         print(format!("{name}: memory of an instance without data"), "MiB", [other]);
-        let disk = allocated_bytes(&cluster.data_dir_of_a_voter())?;
+        let disk = allocated_bytes(&instances.data_dir_of_a_voter())?;
         print(format!("{name}: disk of a voter"), "MiB", [disk as f64 / MIB]);
-        let used = cluster.used_quota().await?;
+        let used = instances.ask(Caller::Leader, Request::UsedQuota).await?;
         print(format!("{name}: used of the quota"), "MiB", [used as f64 / MIB]);
     }
     Ok(())

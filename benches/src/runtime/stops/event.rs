@@ -1,14 +1,8 @@
 //! What a process tells the bench: a line of JSON on its standard output for each event.
 
+use crate::runtime::harness::Role;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Role {
-    Leader,
-    Voter,
-    Other,
-}
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Event {

@@ -1,6 +1,7 @@
 //! What the bench knows from the events of all processes.
 
-use super::event::{Event, Role};
+use super::event::Event;
+use crate::runtime::harness::Role;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

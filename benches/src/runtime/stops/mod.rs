@@ -1,35 +1,35 @@
 //! `restarts`, `rollout`, `replacement`, `crashes` and `failover`: five processes with the default settings are stopped and started while
 //! each of them writes.
 
-mod cluster;
 mod event;
 mod ledger;
+mod owners;
 pub(crate) mod process;
 
 use super::Options;
+use super::harness::Role;
 use crate::Outcome;
 use crate::figure::{print, print_count};
-use cluster::{Address, Cluster, PROCESSES, Recovery};
-use event::Role;
+use owners::{Address, Owners, PROCESSES, Recovery};
 use process::SHARDS;
 
 const RESTARTS: usize = 30;
 
 /// Orderly restarts that keep the disks.
 pub(super) async fn restarts(options: &Options) -> Outcome<()> {
-    let mut cluster = Cluster::start(&options.dir).await?;
+    let mut owners = Owners::start(&options.dir).await?;
     for slot in (0..PROCESSES).cycle().take(RESTARTS) {
-        cluster.restart(slot).await?;
+        owners.restart(slot).await?;
     }
-    let mut before = cluster.settle().await?;
-    print_writes(&format!("{RESTARTS} restarts"), &cluster);
+    let mut before = owners.settle().await?;
+    print_writes(&format!("{RESTARTS} restarts"), &owners);
 
     let mut shares = Vec::new();
     for _ in 0..options.rounds {
         for slot in 0..PROCESSES {
-            cluster.restart(slot).await?;
+            owners.restart(slot).await?;
         }
-        let after = cluster.settle().await?;
+        let after = owners.settle().await?;
         let moved = after.iter().filter(|(shard, slot)| before.get(shard) != Some(slot)).count();
         shares.push(100.0 * moved as f64 / f64::from(SHARDS));
         before = after;
@@ -49,14 +49,14 @@ pub(super) async fn replacement(options: &Options) -> Outcome<()> {
 }
 
 async fn replace_all(options: &Options, address: Address, name: &str) -> Outcome<()> {
-    let mut cluster = Cluster::start(&options.dir).await?;
+    let mut owners = Owners::start(&options.dir).await?;
     for _ in 0..options.rounds {
         for slot in 0..PROCESSES {
-            cluster.replace(slot, address).await?;
+            owners.replace(slot, address).await?;
         }
-        cluster.settle().await?;
+        owners.settle().await?;
     }
-    print_writes(name, &cluster);
+    print_writes(name, &owners);
     Ok(())
 }
 
@@ -71,24 +71,24 @@ pub(super) async fn failover(options: &Options) -> Outcome<()> {
 }
 
 async fn kill_each_role(options: &Options, recovery: Recovery, event: &str) -> Outcome<()> {
-    let mut cluster = Cluster::start_with(&options.dir, recovery).await?;
+    let mut owners = Owners::start_with(&options.dir, recovery).await?;
     for (role, victim) in
         [(Role::Other, "a non-voter"), (Role::Voter, "a voter"), (Role::Leader, "the leader")]
     {
         let mut gaps = Vec::new();
         for round in 0..options.rounds {
-            let slot = cluster.slots_of(role).into_iter().cycle().nth(round);
+            let slot = owners.slots_of(role).into_iter().cycle().nth(round);
             let slot = slot.ok_or_else(|| format!("no process is {victim}"))?;
-            gaps.push(cluster.crash(slot).await?.as_secs_f64());
-            cluster.settle().await?;
+            gaps.push(owners.crash(slot).await?.as_secs_f64());
+            owners.settle().await?;
         }
         print(format!("no owner after {event} of {victim}"), "s", gaps);
     }
     Ok(())
 }
 
-fn print_writes(name: &str, cluster: &Cluster) {
-    let writes = cluster.writes();
+fn print_writes(name: &str, owners: &Owners) {
+    let writes = owners.writes();
     print_count(format!("{name}: failed or unknown commands"), writes.failed, writes.all);
     print(format!("{name}: longest pause of writes"), "s", [writes.longest_pause.as_secs_f64()]);
 }

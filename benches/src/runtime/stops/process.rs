@@ -1,7 +1,8 @@
 //! One of the five processes: it serves shards, and executes one command after the other, without a retry.
 
-use super::event::{Event, Role};
+use super::event::Event;
 use crate::Outcome;
+use crate::runtime::harness::{Role, log_if_asked};
 use futures::future::join;
 use quorate_runtime::{Client, Instance, Policy, State, StateMachine, Table};
 use std::time::{Duration, Instant};
@@ -43,10 +44,7 @@ impl Drop for Owning {
 }
 
 pub(crate) async fn run() -> Outcome<()> {
-    if std::env::var_os("RUST_LOG").is_some() {
-        let filter = tracing_subscriber::EnvFilter::from_default_env();
-        tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
-    }
+    log_if_asked();
     let instance = Instance::from_env()?.machine(Counter).start().await?;
     let is_fast = std::env::var_os(FAST_FAILOVER).is_some();
     let policy = if is_fast { Policy::new().fast_failover() } else { Policy::new() };
@@ -72,13 +70,7 @@ pub(crate) async fn run() -> Outcome<()> {
 async fn report_roles(instance: &Instance) -> quorate_runtime::Result<()> {
     let mut reported = None;
     loop {
-        let role = if instance.is_leader() {
-            Role::Leader
-        } else if instance.is_voter() {
-            Role::Voter
-        } else {
-            Role::Other
-        };
+        let role = Role::of(instance);
         if reported.replace(role) != Some(role) {
             Event::Became(role).report();
         }

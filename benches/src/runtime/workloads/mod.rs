@@ -1,14 +1,13 @@
 //! `quorate-bench runtime workloads`: the same processes as a workload and as a job of Nomad, in turn.
 
-mod cluster;
 mod nomad;
 pub(super) mod process;
 mod tree;
 
+use super::harness::{Cluster, this_program};
 use crate::{Outcome, figure};
-use cluster::Cluster;
 use nomad::Nomad;
-use process::Request;
+use process::{DIR, Request};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
@@ -46,15 +45,26 @@ pub(super) async fn run(options: &Options, rounds: usize, dir: &Path) -> Outcome
     for _ in 0..rounds {
         let dir = tempfile::tempdir_in(dir)?;
         let tree = Tree::new()?;
-        let mut cluster = Cluster::start(dir.path()).await?;
-        ours.push(cpu_to_start(&tree, count, cluster.ask(Request::Apply(count))).await?);
+        let mut cluster = Cluster::on_loopback("workloads-process", MACHINES, dir.path())?;
+        for slot in 0..MACHINES {
+            cluster.spawn(
+                slot,
+                this_program()?.env(DIR, dir.path().join(format!("machine-{slot}"))),
+            )?;
+        }
+        let slot = cluster.leader(&Request::Leads).await?;
+        let leader = cluster.process(slot)?;
+        ours.push(cpu_to_start(&tree, count, leader.ask::<f64>(&Request::Apply(count))).await?);
         sleep(REST * 2).await;
-        let before = cluster.ask(Request::Revision).await?;
+        let before = leader.ask::<f64>(&Request::Revision).await?;
         sleep(QUIET).await;
-        writes.push(cluster.ask(Request::Revision).await? - before);
-        cluster.ask(Request::Remove).await?;
+        writes.push(leader.ask::<f64>(&Request::Revision).await? - before);
+        leader.ask::<f64>(&Request::Remove).await?;
         for _ in 0..SINGLE_STARTS {
-            singles.push((cluster.ask(Request::Single).await?, cluster.ask(Request::Bare).await?));
+            singles.push((
+                leader.ask::<f64>(&Request::Single).await?,
+                leader.ask::<f64>(&Request::Bare).await?,
+            ));
         }
         drop((cluster, tree));
 

@@ -1,26 +1,20 @@
-//! Starts and stops the processes. Each has a slot, which its successor takes over.
+//! Five processes that own shards, and the ways to stop and start them.
 
-use super::event::{Event, Role};
 use super::ledger::{Ledger, Writes};
 use super::process::{FAST_FAILOVER, SHARDS};
 use crate::Outcome;
-use quorate_runtime::Secret;
+use crate::runtime::harness::{Cluster, Role, poll, this_program};
 use quorate_seams::sync::Mutex;
-use quorate_seams::{Task, spawn, unused_loopback};
-use rustix::process::{Pid, Signal, kill_process};
+use quorate_seams::unused_loopback;
+use rustix::process::Signal;
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
+use std::path::Path;
+use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tempfile::TempDir;
-use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::{Child, ChildStdout, Command};
-use tokio::time::{sleep, timeout};
 
 pub(super) const PROCESSES: usize = 5;
-const SEEDS: usize = 3;
-const WAIT_LIMIT: Duration = Duration::from_secs(60);
+/// Short, because it limits the precision of the measured times.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// How long no owner and no role may have changed in a cluster that has settled.
 const CALM: Duration = Duration::from_secs(2);
@@ -39,45 +33,30 @@ pub(super) enum Recovery {
     FastFailover,
 }
 
-pub(super) struct Cluster {
+pub(super) struct Owners {
+    cluster: Cluster,
     recovery: Recovery,
-    processes: BTreeMap<usize, Process>,
-    addresses: Vec<String>,
-    secret: Secret,
     /// Empty, which counts as unset, until the seeds have founded the cluster.
     founder: String,
     ledger: Arc<Mutex<Ledger>>,
-    dir: TempDir,
 }
 
-struct Process {
-    child: Child,
-    reader: Task<()>,
-}
-
-impl Cluster {
-    /// Returns once it has settled. Commands count from then on.
+impl Owners {
+    /// Returns once the shards have settled. Commands count from then on.
     pub(super) async fn start(dir: &Path) -> Outcome<Self> {
         Self::start_with(dir, Recovery::Restart).await
     }
 
     pub(super) async fn start_with(dir: &Path, recovery: Recovery) -> Outcome<Self> {
-        let mut cluster = Self {
-            recovery,
-            processes: BTreeMap::new(),
-            addresses: unused_loopback(PROCESSES)?.iter().map(ToString::to_string).collect(),
-            secret: Secret::generate(),
-            founder: String::new(),
-            ledger: Arc::default(),
-            dir: tempfile::tempdir_in(dir)?,
-        };
-        (0..PROCESSES).try_for_each(|slot| cluster.spawn(slot))?;
-        cluster.settle().await?;
-        let state = std::fs::read(cluster.data_dir(0).join("instance.json"))?;
+        let cluster = Cluster::on_loopback("runtime-process", PROCESSES, dir)?;
+        let mut owners = Self { cluster, recovery, founder: String::new(), ledger: Arc::default() };
+        (0..PROCESSES).try_for_each(|slot| owners.spawn(slot))?;
+        owners.settle().await?;
+        let state = std::fs::read(owners.cluster.data_dir(0).join("instance.json"))?;
         let state: serde_json::Value = serde_json::from_slice(&state)?;
-        cluster.founder = state["id"].as_str().ok_or("instance.json has no id")?.to_owned();
-        cluster.ledger.lock().writes = Writes::default();
-        Ok(cluster)
+        owners.founder = state["id"].as_str().ok_or("instance.json has no id")?.to_owned();
+        owners.ledger.lock().writes = Writes::default();
+        Ok(owners)
     }
 
     pub(super) fn writes(&self) -> Writes {
@@ -98,9 +77,9 @@ impl Cluster {
     /// Like [`restart`](Self::restart), with an empty disk.
     pub(super) async fn replace(&mut self, slot: usize, address: Address) -> Outcome<()> {
         self.terminate(slot).await?;
-        std::fs::remove_dir_all(self.data_dir(slot))?;
+        std::fs::remove_dir_all(self.cluster.data_dir(slot))?;
         if address == Address::New {
-            self.addresses[slot] = unused_loopback(1)?[0].to_string();
+            self.cluster.addresses[slot] = unused_loopback(1)?[0].to_string();
         }
         self.start_process(slot).await
     }
@@ -137,20 +116,13 @@ impl Cluster {
     }
 
     fn spawn(&mut self, slot: usize) -> Outcome<()> {
-        let mut child = Command::new(std::env::current_exe()?)
-            .arg("runtime-process")
-            .env("QUORATE_DATA_DIR", self.data_dir(slot))
-            .env("QUORATE_ADDRESS", &self.addresses[slot])
-            .env("QUORATE_SEEDS", self.addresses[..SEEDS].join(","))
-            .env("QUORATE_SECRET", self.secret.expose())
-            .env("QUORATE_FOUNDER", &self.founder)
-            .envs((self.recovery == Recovery::FastFailover).then_some((FAST_FAILOVER, "1")))
-            .stdout(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()?;
-        let output = child.stdout.take().ok_or("a process has no output")?;
-        let reader = spawn(read_events(slot, output, self.ledger.clone()));
-        self.processes.insert(slot, Process { child, reader });
+        let mut program = this_program()?;
+        program.env("QUORATE_FOUNDER", &self.founder);
+        program.envs((self.recovery == Recovery::FastFailover).then_some((FAST_FAILOVER, "1")));
+        let ledger = Arc::clone(&self.ledger);
+        self.cluster
+            .spawn(slot, &mut program)?
+            .read_events(move |event| ledger.lock().record(slot, event));
         Ok(())
     }
 
@@ -163,41 +135,21 @@ impl Cluster {
     }
 
     async fn stop(&mut self, slot: usize, signal: Signal) -> Outcome<ExitStatus> {
-        let Process { mut child, reader } = self.processes.remove(&slot).ok_or("no process")?;
-        let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
-        kill_process(pid.ok_or("a process has no id")?, signal)?;
-        let status = timeout(WAIT_LIMIT, child.wait()).await;
-        let status = status.map_err(|_| self.failure("a process does not stop"))??;
-        reader.join().await;
+        let process = self.cluster.processes.remove(&slot).ok_or("the slot has no process")?;
+        let status =
+            process.stop(signal).await.map_err(|error| self.failure(&error.to_string()))?;
+        self.ledger.lock().forget(slot);
         Ok(status)
     }
 
     async fn wait(&self, fault: &str, holds: impl Fn(&Ledger) -> bool) -> Outcome<()> {
-        let polls = async {
-            while !holds(&self.ledger.lock()) {
-                sleep(POLL_INTERVAL).await;
-            }
-        };
-        timeout(WAIT_LIMIT, polls).await.map_err(|_| self.failure(fault))
+        let polls =
+            poll(fault, POLL_INTERVAL, async || Ok(holds(&self.ledger.lock()).then_some(())));
+        polls.await.map_err(|error| self.failure(&error.to_string()))
     }
 
     fn failure(&self, fault: &str) -> crate::Failure {
         let Writes { failed, all, .. } = self.writes();
         format!("{fault}; {failed} of {all} commands have failed").into()
     }
-
-    fn data_dir(&self, slot: usize) -> PathBuf {
-        self.dir.path().join(slot.to_string())
-    }
-}
-
-async fn read_events(slot: usize, output: ChildStdout, ledger: Arc<Mutex<Ledger>>) {
-    let mut lines = BufReader::new(output).lines();
-    while let Ok(Some(line)) = lines.next_line().await {
-        match serde_json::from_str::<Event>(&line) {
-            Ok(event) => ledger.lock().record(slot, event),
-            Err(_) => eprintln!("process {slot}: {line}"),
-        }
-    }
-    ledger.lock().forget(slot);
 }

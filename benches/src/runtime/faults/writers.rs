@@ -1,24 +1,15 @@
-//! Starts the processes, and keeps the times at which their commands are acknowledged.
+//! Five processes that write, and the times at which their commands are acknowledged.
 
 use super::network::Network;
-use super::process::Role;
 use crate::Outcome;
-use quorate_runtime::Secret;
-use quorate_seams::TaskSet;
+use crate::runtime::harness::{Cluster, POLL_INTERVAL, Role, SEEDS, poll};
 use quorate_seams::sync::Mutex;
+use rustix::process::Signal;
 use std::path::Path;
-use std::process::Stdio;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tempfile::TempDir;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::process::{Child, ChildStdout};
-use tokio::time::{sleep, timeout};
 
 const PROCESSES: usize = 5;
-const VOTERS: usize = 3;
-const WAIT_LIMIT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a cluster writes before the fault, and under its new leader.
 const CALM: Duration = Duration::from_secs(3);
 
@@ -29,7 +20,7 @@ struct Acknowledgement {
     role: Role,
 }
 
-/// Those of each process, in order.
+/// The acknowledgements of each process, in order.
 type Acknowledgements = [Vec<Acknowledgement>; PROCESSES];
 
 pub(super) struct Recovery {
@@ -39,41 +30,27 @@ pub(super) struct Recovery {
     pub(super) handover: Duration,
 }
 
-pub(super) struct Cluster {
-    processes: Vec<Child>,
+pub(super) struct Writers {
+    cluster: Cluster,
     pub(super) network: Network,
     acknowledgements: Arc<Mutex<Acknowledgements>>,
-    _readers: TaskSet,
-    _dir: TempDir,
 }
 
-impl Cluster {
+impl Writers {
     pub(super) async fn start(dir: &Path) -> Outcome<Self> {
         let network = Network::new(PROCESSES).await?;
-        let dir = tempfile::tempdir_in(dir)?;
-        let secret = Secret::generate();
-        let seeds: Vec<String> = (0..VOTERS).map(Network::address).collect();
-        let acknowledgements = Arc::default();
-        let readers = TaskSet::new();
-        let mut processes = Vec::new();
+        let mut cluster =
+            Cluster::new("faulty-process", (0..PROCESSES).map(Network::address).collect(), dir)?;
+        let acknowledgements = Arc::<Mutex<Acknowledgements>>::default();
         for host in 0..PROCESSES {
-            let mut child = network
-                .command(host)
-                .arg(std::env::current_exe()?)
-                .arg("faulty-process")
-                .env("QUORATE_DATA_DIR", dir.path().join(host.to_string()))
-                .env("QUORATE_ADDRESS", Network::address(host))
-                .env("QUORATE_SEEDS", seeds.join(","))
-                .env("QUORATE_SECRET", secret.expose())
-                .stdin(Stdio::piped())
-                .stdout(Stdio::piped())
-                .kill_on_drop(true)
-                .spawn()?;
-            let output = child.stdout.take().ok_or("a process has no output")?;
-            readers.spawn(read(host, output, Arc::clone(&acknowledgements)));
-            processes.push(child);
+            let all = Arc::clone(&acknowledgements);
+            let process =
+                cluster.spawn(host, network.command(host).arg(std::env::current_exe()?))?;
+            process.read_events(move |role| {
+                all.lock()[host].push(Acknowledgement { at: Instant::now(), role })
+            });
         }
-        Ok(Self { processes, network, acknowledgements, _readers: readers, _dir: dir })
+        Ok(Self { cluster, network, acknowledgements })
     }
 
     /// Waits until all processes have been writing for a while, and three of them vote. Returns the leader.
@@ -88,7 +65,7 @@ impl Cluster {
                 }
                 roles.push(last.role);
             }
-            if roles.iter().filter(|role| **role != Role::Other).count() != VOTERS {
+            if roles.iter().filter(|role| **role != Role::Other).count() != SEEDS {
                 return None;
             }
             roles.iter().position(|role| *role == Role::Leader)
@@ -97,8 +74,7 @@ impl Cluster {
     }
 
     pub(super) async fn hang_disk(&mut self, host: usize) -> Outcome<()> {
-        let input = self.processes[host].stdin.as_mut().ok_or("a process has no input")?;
-        Ok(input.write_all(b"hang\n").await?)
+        self.cluster.process(host)?.send(&"hang").await
     }
 
     /// Waits until all other processes have been writing for a while since one of them leads.
@@ -120,8 +96,8 @@ impl Cluster {
 
     /// Kills the processes, and waits until they no longer use their directories.
     pub(super) async fn stop(mut self) -> Outcome<()> {
-        for process in &mut self.processes {
-            process.kill().await?;
+        while let Some((_, process)) = self.cluster.processes.pop_first() {
+            process.stop(Signal::KILL).await?;
         }
         Ok(())
     }
@@ -131,26 +107,6 @@ impl Cluster {
         fault: &str,
         find: impl Fn(&Acknowledgements) -> Option<T>,
     ) -> Outcome<T> {
-        let polls = async {
-            loop {
-                if let Some(found) = find(&self.acknowledgements.lock()) {
-                    return found;
-                }
-                sleep(POLL_INTERVAL).await;
-            }
-        };
-        timeout(WAIT_LIMIT, polls)
-            .await
-            .map_err(|_| format!("{fault} within {WAIT_LIMIT:?}").into())
-    }
-}
-
-async fn read(host: usize, output: ChildStdout, all: Arc<Mutex<Acknowledgements>>) {
-    let mut lines = BufReader::new(output).lines();
-    while let Ok(Some(line)) = lines.next_line().await {
-        match serde_json::from_str(&line) {
-            Ok(role) => all.lock()[host].push(Acknowledgement { at: Instant::now(), role }),
-            Err(_) => eprintln!("process {host}: {line}"),
-        }
+        poll(fault, POLL_INTERVAL, async || Ok(find(&self.acknowledgements.lock()))).await
     }
 }
