@@ -5,13 +5,10 @@
 
 mod bad_input;
 mod data_dir;
-mod first_release;
-mod first_release_types;
 mod history;
 mod manual;
 mod neighbours;
 mod readoption;
-mod released;
 mod safe_to_copy;
 mod signals;
 mod support;

@@ -3,7 +3,7 @@
 use super::support::{TIMEOUT, builder, remove, start};
 use quorate::Cluster;
 use quorate::kinds::{Pod, Service};
-use quorate::network::{LoopbackRange, RangeClaim, RangeRegistry};
+use quorate::network::{ClusterRange, RangeClaim, RangeRegistry};
 use quorate::types::ObjectKey;
 use quorate_test_support::{eventually, tcp};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -92,10 +92,10 @@ async fn a_cluster_whose_range_was_taken_moves_with_its_members_pods_and_service
     cluster.shutdown().await.unwrap();
 
     // A program that does not know the registry would do the same.
-    let old = LoopbackRange::containing(old_service).unwrap();
+    let old = ClusterRange::containing(old_service).unwrap();
     let taken = RangeClaim::hold(old).unwrap();
     let cluster = start(builder(dir.path()).members(3)).await;
-    let new = LoopbackRange::containing(service(&cluster).await).unwrap();
+    let new = ClusterRange::containing(service(&cluster).await).unwrap();
     assert_ne!(new, old);
     assert_eq!(Some(service(&cluster).await), new.counterpart(old_service, old));
     let entry = RangeRegistry::shared().entries().into_iter().find(|entry| entry.range == new);

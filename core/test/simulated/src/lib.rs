@@ -29,8 +29,5 @@ mod status;
 mod volumes;
 
 pub use behavior::PodBehavior;
-// The former name. A deprecated type alias would break `use Fate::*`.
-#[doc(no_inline)]
-pub use behavior::PodBehavior as Fate;
 pub use nodes::SimulatedNodes;
 pub use object::SIMULATED_LABEL;

@@ -48,6 +48,4 @@ pub use builder::Builder;
 pub use control_plane::ControlPlane;
 pub use error::Error;
 pub use quorate_server::Server;
-#[doc(hidden)]
-pub use quorate_simulated::Fate;
 pub use quorate_simulated::PodBehavior;

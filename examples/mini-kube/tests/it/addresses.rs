@@ -3,7 +3,7 @@
 
 use super::harness::http_get;
 use super::processes::{Program, World};
-use quorate::network::{LoopbackRange, RangeOwner, RangeRegistry};
+use quorate::network::{ClusterRange, RangeOwner, RangeRegistry};
 use quorate_test_support::until;
 use std::net::{IpAddr, TcpStream};
 
@@ -45,9 +45,9 @@ fn answering(world: &World) -> (IpAddr, IpAddr) {
     })
 }
 
-fn range(address: IpAddr) -> LoopbackRange {
+fn range(address: IpAddr) -> ClusterRange {
     let IpAddr::V4(address) = address else { panic!("{address} is no address of a cluster") };
-    LoopbackRange::containing(address).unwrap()
+    ClusterRange::containing(address).unwrap()
 }
 
 #[test]

@@ -15,19 +15,16 @@ pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];
 #[derive(Clone)]
 pub(crate) struct Release {
     pub(crate) program: PathBuf,
-    /// The cluster version to whose formats the program is restricted.
-    pub(crate) cluster_version: Option<&'static str>,
 }
 
 impl Release {
     pub(crate) fn current() -> Self {
-        Self { program: env!("CARGO_BIN_EXE_mini-kube").into(), cluster_version: None }
+        Self { program: env!("CARGO_BIN_EXE_mini-kube").into() }
     }
 
     fn spawn(&self, line: &str, log: &Path) -> Process {
         let log = File::options().create(true).append(true).open(log).unwrap();
         let mut command = Command::new(&self.program);
-        command.envs(self.cluster_version.map(|version| ("QUORATE_CLUSTER_VERSION", version)));
         command.args(line.split_whitespace()).env("RUST_LOG", "info,openraft=warn");
         Process::spawn(command.stdout(Stdio::piped()).stderr(log))
     }

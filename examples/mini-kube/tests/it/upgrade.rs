@@ -1,12 +1,11 @@
-//! Upgrades three servers and a node from the first release to this one, one at a time, while
-//! clients write and a pod runs. Restores a backup that the older release has taken.
+//! Upgrades three servers and a node from the previous release to this one, one at a time, while
+//! clients write and a pod runs. Restores a backup that the previous release has taken.
 //!
-//! In an ordinary run, the first release is simulated by this program, restricted to the formats
-//! that the first release can read. `make upgrade FROM=c816afe` builds the real one.
+//! In an ordinary run, this program stands in for the previous release. `make upgrade` builds the real one.
 
 use super::harness::{ok, succeeded, text};
 use super::processes::{NAMES, Release, World};
-use quorate_test_support::{Need, require, until};
+use quorate_test_support::until;
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
@@ -31,14 +30,9 @@ const WRITES_PER_STEP: usize = 5;
 
 fn older_release() -> Release {
     match std::env::var_os("QUORATE_OLDER") {
-        Some(program) => Release { program: program.into(), cluster_version: None },
-        None => Release { cluster_version: Some("3"), ..Release::current() },
+        Some(program) => Release { program: program.into() },
+        None => Release::current(),
     }
-}
-
-/// The cluster version of the older release.
-fn older_version() -> String {
-    std::env::var("QUORATE_OLDER_VERSION").unwrap_or_else(|_| "3".to_owned())
 }
 
 /// The state of clients that write to all servers.
@@ -82,13 +76,13 @@ impl Drop for StopOnDrop<'_> {
 fn servers_and_a_node_are_upgraded_one_at_a_time_and_its_pod_runs_on() {
     let (older, newer) = (older_release(), Release::current());
     let Some(mut world) = World::of_servers(&older, 3, |_| String::new()) else { return };
-    // Servers with sufficient privileges would give pods private addresses, with which the older
-    // release does not start.
+    // The previous release must be able to go on with what this one has written.
     world.servers[0].switch_to(&newer);
     world.kubectl(0, "create service clusterip early --tcp=80", "");
-    let address = world.kubectl(0, "get service early -o jsonpath={.spec.clusterIP}", "");
-    assert!(address.starts_with("127.") || older_version() != "3", "{address}");
+    let address = "get service early -o jsonpath={.spec.clusterIP}";
+    let allocated = world.kubectl(0, address, "");
     world.servers[0].switch_to(&older);
+    assert_eq!(world.kubectl(0, address, ""), allocated);
 
     let at = world.root.path().display();
     let options = format!("--token-file {at}/a/join-token --images {at}/images");
@@ -121,10 +115,7 @@ fn servers_and_a_node_are_upgraded_one_at_a_time_and_its_pod_runs_on() {
         );
     }
 
-    // The node has joined with the token that all nodes shared. It goes on working for the new
-    // servers, and gets its own certificate as soon as it is upgraded.
-    let has_certificates = older.cluster_version.is_some() || older_version() != "3";
-    assert!(has_certificates || !world.root.path().join("edge/node.pem").exists());
+    // The node of the previous release goes on working for the new servers.
     world.kubectl(2, "apply -f -", &KEEPER.replace("keeper", "later"));
     world.kubectl(2, "wait pod/later --for=condition=Ready --timeout=60s", "");
     assert_eq!(world.kubectl(2, "exec later -- /bin/echo reached", ""), "reached\n");
@@ -143,11 +134,6 @@ fn servers_and_a_node_are_upgraded_one_at_a_time_and_its_pod_runs_on() {
 #[test]
 fn a_backup_of_the_older_release_is_restored() {
     let older = older_release();
-    // Only the library of the first release takes backups: see `raft-store/member/tests/old`.
-    let takes_backups = older.cluster_version.is_some() || older_version() != "3";
-    let Some(()) = require(Need::Platform("a release with `store backup`"), takes_backups) else {
-        return;
-    };
     let Some(mut world) = World::of_servers(&older, 1, |_| String::new()) else { return };
     world.kubectl(0, "create secret generic kept --from-literal=word=sesame", "");
     world.kubectl(0, "create service clusterip kept --tcp=80", "");
