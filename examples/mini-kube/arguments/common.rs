@@ -264,8 +264,9 @@ impl Common {
         let failed = |error| quorate::Error::other(format!("--metrics: {error}"));
         let mut options = ClientOptions::new(&self.metrics).map_err(failed)?;
         if let Some(file) = &self.metrics_ca {
-            let text = std::fs::read_to_string(file);
-            let text = text.map_err(|error| format!("--metrics-ca {}: {error}", file.display()))?;
+            let name = format!("--metrics-ca {}", file.display());
+            let bytes = std::fs::read(file).map_err(|error| format!("{name}: {error}"))?;
+            let text = quorate::resources::manifest::text(&name, bytes)?;
             options = options.trust(Trust::Authority(text));
         }
         MetricsServer::new(options).map_err(failed)

@@ -50,5 +50,6 @@ impl Flags {
 }
 
 pub(super) fn read(path: &str) -> Result<String> {
-    std::fs::read_to_string(path).context(format!("cannot read {path}")).map_err(Error::other)
+    let bytes = std::fs::read(path).context(format!("cannot read {path}")).map_err(Error::other)?;
+    Ok(quorate::resources::manifest::text(path, bytes)?)
 }

@@ -48,7 +48,7 @@ pub(super) fn place(path: &Path, text: &str, key: &str) -> String {
     };
     let has_key =
         |line: &str| line.split('#').next().unwrap_or(line).split(['{', ',']).any(sets_key);
-    match text.trim_start_matches('\u{feff}').lines().position(has_key) {
+    match text.lines().position(has_key) {
         Some(index) => format!("{}: line {}: {key}", path.display(), index + 1),
         None => format!("{}: {key}", path.display()),
     }
