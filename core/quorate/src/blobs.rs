@@ -6,8 +6,8 @@ pub(crate) mod client;
 pub(crate) mod paths;
 pub(crate) mod store;
 
-use crate::blobs::store::Blobs;
 use crate::{BlobStore, NodeContext};
+use quorate_images::Blobs;
 use std::sync::Arc;
 
 /// Where the API has them.

@@ -171,14 +171,15 @@ impl Cluster {
         let mut nodes = self.nodes.lock().await;
         let number = (0..self.parts.agents).find(|number| self.parts.nodes.name(*number) == name);
         let node = number.and_then(|number| nodes.remove(&number));
-        let node = node.ok_or_else(|| no_node(name, "is not running in this process"))?;
+        let node =
+            node.ok_or_else(|| Error::node_message(name, "is not running in this process"))?;
         #[cfg(feature = "server")]
         if let Some((ports, number)) = self.parts.nodes.kubelet_ports.as_ref().zip(number) {
             ports.close(number).await;
         }
         drop(nodes);
         node.kill();
-        node.kill_workloads().await.map(drop).map_err(|error| Error::node(name, &error))
+        node.kill_workloads().await.map(drop).map_err(|error| Error::node(name, error))
     }
 
     /// Starts a stopped node again: its agent adopts or cleans up what is left of its pods, and reports their status.
@@ -189,9 +190,10 @@ impl Cluster {
     pub async fn restart_node(&self, name: &str) -> Result<(), Error> {
         let mut nodes = self.nodes.lock().await;
         let number = (0..self.parts.agents).find(|number| self.parts.nodes.name(*number) == name);
-        let number = number.ok_or_else(|| no_node(name, "is not part of this process"))?;
+        let number =
+            number.ok_or_else(|| Error::node_message(name, "is not part of this process"))?;
         if nodes.contains_key(&number) {
-            return Err(no_node(name, "is already running"));
+            return Err(Error::node_message(name, "is already running"));
         }
         nodes.insert(number, self.start_node(number).await?);
         Ok(())
@@ -274,8 +276,4 @@ impl Cluster {
         running.hosted = Some(self.hosted);
         outcome.and(running.stop().await)
     }
-}
-
-fn no_node(name: &str, reason: &str) -> Error {
-    Error::Node { node: name.to_owned(), reason: reason.to_owned() }
 }

@@ -37,7 +37,7 @@ impl Component {
 pub(crate) struct Components {
     pub(crate) scheduler: bool,
     /// In the syntax of kube-controller-manager's `--controllers`.
-    pub(crate) controllers: Vec<String>,
+    controllers: Vec<String>,
     pub(crate) service_proxy: bool,
     pub(crate) service_lb: bool,
     /// `None` if it was neither enabled nor disabled.

@@ -46,6 +46,8 @@ pub enum Error {
         member: MemberId,
         /// Why, and what to do. It begins with the member's name in parentheses if that is known.
         reason: String,
+        /// The error that caused this one, if any. `reason` includes its message.
+        source: Option<Box<dyn std::error::Error + Send + Sync>>,
     },
     /// A node cannot run.
     #[error("node {node}: {reason}")]
@@ -54,6 +56,8 @@ pub enum Error {
         node: String,
         /// Why, and what to do.
         reason: String,
+        /// The error that caused this one, if any. `reason` includes its message.
+        source: Option<Box<dyn std::error::Error + Send + Sync>>,
     },
     /// The API cannot be served.
     #[error("API at {address}: {source}")]
@@ -122,9 +126,19 @@ impl Error {
         Self::Other(error.into())
     }
 
-    /// An error of a node. [`Error::Node`] has no source, so its reason includes the causes.
-    pub(crate) fn node(node: &str, error: &dyn std::error::Error) -> Self {
-        Self::Node { node: node.to_owned(), reason: with_causes(error, ": ") }
+    /// An error of a node, caused by another error.
+    pub(crate) fn node(
+        node: &str,
+        source: impl Into<Box<dyn std::error::Error + Send + Sync>>,
+    ) -> Self {
+        let source = source.into();
+        let reason = with_causes(&*source, ": ");
+        Self::Node { node: node.to_owned(), reason, source: Some(source) }
+    }
+
+    /// An error of a node that no other error caused.
+    pub(crate) fn node_message(node: &str, reason: impl Into<String>) -> Self {
+        Self::Node { node: node.to_owned(), reason: reason.into(), source: None }
     }
 }
 
@@ -136,8 +150,8 @@ impl From<quorate_runtime::Error> for Error {
             Runtime::Setting { field, reason } => Self::Builder { field, reason },
             Runtime::DataDir { path, reason } => Self::Layout { path, reason },
             Runtime::Io { path, source } => Self::Io { path, source },
-            Runtime::Membership(Embedded::Member { member, reason }) => {
-                Self::Member { member, reason }
+            Runtime::Membership(Embedded::Member { member, reason, source }) => {
+                Self::Member { member, reason, source }
             }
             Runtime::Membership(Embedded::Join(source)) => Self::Join(source),
             Runtime::Membership(other) => Self::other(other),

@@ -27,12 +27,16 @@
 //! Most programs need no more than these and the [`prelude`]. The other modules are the parts from which a cluster is
 //! built: look there when a setting takes one of their types, or to replace a part.
 //!
-//! What these pages show keeps compiling in later releases; an item that is replaced is deprecated.
+//! Programs that the manual and the examples show keep compiling in later releases. Any other item may change from one
+//! release to the next.
 //!
 //! There is no global state: several clusters can run in one process. Everything that a cluster starts stops with it,
 //! except pods: they keep running, and the next start adopts them.
 //!
 //! # Features
+//!
+//! A program that serves the API, joins a cluster or otherwise uses TLS needs `ring` or `aws-lc-rs`, unless the program
+//! installs a provider for rustls itself.
 //!
 //! - `raft` (default): Replicated store: openraft, RocksDB and gRPC.
 //! - `ring`: TLS by rustls' provider for *ring*.
@@ -62,7 +66,6 @@ pub mod doctor;
 mod error;
 mod handle;
 mod jobs;
-mod legacy;
 mod maintenance;
 mod node;
 mod paths;
@@ -72,6 +75,8 @@ mod reexports;
 mod run;
 #[cfg(feature = "server")]
 mod serve;
+#[cfg(feature = "worker")]
+mod tls;
 #[cfg(feature = "worker")]
 mod worker;
 
@@ -87,9 +92,7 @@ pub use quorate_agent::backend::Backend;
 pub use quorate_embedded::MemberTiming;
 pub use quorate_macros::{Kind, Schema, main};
 pub use quorate_runtime::StoreSize;
-pub use reexports::{
-    coordination, executor, machine, reconcile, resources, scheduler, store, types,
-};
+pub use reexports::*;
 pub use run::{MainOutput, run};
 
 /// For implementations of [`Reconciler`](reconcile::Reconciler) and other async traits.
@@ -101,47 +104,25 @@ pub use serde;
 pub use serde_json::{self, json};
 
 #[doc(inline)]
-pub use quorate_agent as agent;
-#[doc(inline)]
-pub use quorate_controllers as controllers;
-pub use quorate_kinds as kinds;
-#[doc(inline)]
-pub use quorate_network as network;
-#[doc(inline)]
 pub use quorate_runtime as runtime;
-#[doc(inline)]
-pub use quorate_seams as seams;
 
-#[cfg(any(feature = "process", feature = "wasm"))]
-pub use crate::blobs::store::{BlobStore, Digest};
 #[cfg(all(feature = "worker", any(feature = "process", feature = "wasm")))]
 pub use blobs::client::BlobClient;
 #[cfg(feature = "server")]
 pub use quorate_control_plane::serving::{
     ApiService, ClusterCredentials, PodApi, ServeOptions, TlsFiles,
 };
-#[cfg(feature = "docker")]
-#[doc(inline)]
-pub use quorate_docker as docker;
 #[cfg(feature = "s3")]
 pub use quorate_embedded::{S3Credentials, S3Options};
-#[cfg(feature = "oci")]
-#[doc(inline)]
-pub use quorate_oci as oci;
 #[cfg(feature = "process")]
-#[doc(inline)]
-pub use quorate_process::{self as process, maybe_shim};
-#[cfg(feature = "simulated")]
-#[doc(inline)]
-pub use quorate_simulated as simulated;
-#[cfg(feature = "wasm")]
-#[doc(inline)]
-pub use quorate_wasm as wasm;
+pub use quorate_process::maybe_shim;
 #[cfg(feature = "server")]
 pub use {
     admin::AdminClient,
     quorate_control_plane::admin::{IntegrityReport, MemberHash, MemberInfo},
 };
+#[cfg(any(feature = "process", feature = "wasm"))]
+pub use {blobs::store::BlobStore, quorate_images::Digest};
 #[cfg(feature = "raft")]
 pub use {
     builder::BackupInfo,
@@ -152,13 +133,3 @@ pub use {
     quorate_control_plane::MetricsServer,
     worker::{Worker, WorkerBuilder},
 };
-
-#[cfg(feature = "raft")]
-#[doc(inline)]
-pub use quorate_member as member;
-#[cfg(feature = "worker")]
-#[doc(inline)]
-pub use {legacy::node_endpoints::NodeEndpoints, quorate_api_client as client};
-#[cfg(feature = "server")]
-#[doc(inline)]
-pub use {quorate_ingress as ingress_proxy, quorate_server as server};

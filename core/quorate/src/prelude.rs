@@ -3,9 +3,6 @@
 //! [`Error`](crate::Error) and [`Result`](crate::Result) are left out, because reconcilers, plugins and executors have
 //! error types of their own.
 
-#[doc(hidden)]
-#[allow(deprecated, reason = "they are released")]
-pub use crate::scheduler::{Filter, NodeInfo, PodInfo, PreFilter, Score};
 #[doc(no_inline)]
 pub use {
     crate::{Cluster, ClusterBuilder, Handle, async_trait, json},

@@ -1,10 +1,11 @@
 //! Reads and writes the blobs of a cluster through its API.
 
 use super::PATH;
-use crate::blobs::store::{Blobs, CHUNK_BYTES, Digest, pack};
+use super::store::{CHUNK_BYTES, pack};
 use crate::{Error, Result};
 use hyper::{Method, StatusCode};
 use quorate_api_client::{Call, Client};
+use quorate_images::{Blobs, Digest};
 use quorate_kinds::k8s_openapi::ByteString;
 use quorate_metrics::Progress;
 use serde_json::{Value, json};

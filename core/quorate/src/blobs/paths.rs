@@ -1,8 +1,9 @@
 //! Serves the blobs. `docs/reference/formats.md` describes the requests.
 
 use super::PATH;
-use crate::blobs::store::{BlobStore, CHUNK_BYTES, Digest, MAX_PUSH_BYTES};
+use super::store::{BlobStore, CHUNK_BYTES, MAX_PUSH_BYTES};
 use futures::{StreamExt, stream};
+use quorate_images::Digest;
 use quorate_kinds::k8s_openapi::ByteString;
 use quorate_server::{PathReply, PathRequest, Paths};
 use quorate_store::Error;

@@ -19,7 +19,7 @@ use std::sync::Arc;
 #[derive(Default)]
 pub(super) struct JoinSettings {
     /// Whether other servers can join this one.
-    is_enabled: bool,
+    pub(super) is_enabled: bool,
     advertise: Option<String>,
     name: Option<String>,
     host_name: Option<String>,

@@ -65,7 +65,7 @@ impl ClusterBuilder {
     }
 }
 
-/// Reads a configuration file, in UTF-8 or UTF-16.
+/// Reads a configuration file, in UTF-8, or in UTF-16 with a byte order mark.
 fn read_encryption_config(path: &Path) -> Result<Encryption, Error> {
     let bytes =
         std::fs::read(path).map_err(|source| Error::Io { path: path.to_owned(), source })?;

@@ -101,7 +101,7 @@ impl ClusterBuilder {
         Ok(quorate_embedded::salvage(&self.store.member_settings(dir), &backup).await?)
     }
 
-    pub(crate) async fn read_backup(&self, backup: PathBuf) -> Result<BackupInfo, Error> {
+    async fn read_backup(&self, backup: PathBuf) -> Result<BackupInfo, Error> {
         let store = self.store_with_keys()?;
         Ok(BackupInfo { objects: store.check_backup(backup, OBJECTS).await? })
     }

@@ -10,6 +10,18 @@ use quorate_server::{PodReach, Webhooks};
 use std::sync::Arc;
 
 impl ClusterBuilder {
+    /// Whether a part of this crate will use TLS. Even a server with plain HTTP serves pods over TLS, and a server with
+    /// peers reaches the nodes of other processes over TLS. The members of the store check their own need.
+    pub(super) fn needs_tls(&self) -> bool {
+        #[cfg(feature = "raft")]
+        if self.join.is_enabled {
+            return true;
+        }
+        self.serve.is_some()
+            || self.components.ingress == Some(true)
+            || self.peer_launcher.is_some()
+    }
+
     /// Binds the address, and adds admission by webhooks and policies. That applies even if the API is not served.
     pub(super) async fn bind_server(
         &mut self,

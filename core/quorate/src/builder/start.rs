@@ -22,10 +22,14 @@ impl ClusterBuilder {
     /// ```
     ///
     /// # Errors
-    /// An invalid setting, a directory of another cluster, an address in use, or a member or node that cannot run.
-    /// Existing data is never overwritten.
+    /// An invalid setting, a directory of another cluster, an address in use, TLS without a provider, or a member or
+    /// node that cannot run. Existing data is never overwritten.
     #[quorate_macros::boxed]
     pub async fn start(mut self) -> Result<Cluster, Error> {
+        #[cfg(feature = "server")]
+        if self.needs_tls() {
+            crate::tls::require_provider()?;
+        }
         #[cfg(all(feature = "raft", feature = "server"))]
         self.wait_for_address().await;
         self.check()?;
@@ -239,7 +243,7 @@ mod tests {
     }
 
     fn broken(member: MemberId) -> Error {
-        Error::Member { member, reason: "is broken".to_owned() }
+        Error::Member { member, reason: "is broken".to_owned(), source: None }
     }
 
     #[async_impl]

@@ -13,7 +13,7 @@ use quorate_agent::{Agent, StopMode};
 use quorate_control_plane::{ControlPlane, unknown_watch, with_extension};
 use quorate_embedded::{Members, RunningMember};
 use quorate_kinds as kinds;
-use quorate_network::{AgreedRange, LoopbackRange, NodeAddresses, Proxy, ServiceAddresses};
+use quorate_network::{AgreedRange, ClusterRange, NodeAddresses, Proxy, ServiceAddresses};
 use quorate_reconcile::Cache;
 use quorate_resources::{Object, Objects};
 use quorate_runtime::assembly::{HostedInstance, Profile, StoreSettings, start_all};
@@ -39,7 +39,7 @@ impl Started {
         let nodes = self.nodes.into_values().map(|node| async move {
             node.stop(StopMode::LeaveTasks)
                 .await
-                .map_err(|error| Error::node(node.node_name(), &error))
+                .map_err(|error| Error::node(node.node_name(), error))
         });
         let mut outcome: Result<(), Error> = join_all(nodes).await.into_iter().collect();
         join_all(self.control_planes.into_values().map(ControlPlane::stop)).await;
@@ -100,7 +100,7 @@ impl Cluster {
             _ => AddressUsers::Nodes,
         };
         let nodes = &mut parts.nodes.options;
-        nodes.settle_networks(range.get(), &objects, users, &members).await?;
+        nodes.settle_networks(range.get(), &objects, users).await?;
         let cache = Cache::start(objects.clone()).await?;
         let nodes = Nodes::default();
         let handle = Handle(Arc::new(Shared {
@@ -177,7 +177,7 @@ impl Parts {
     /// Registers the objects of addons, starts the control planes, and then the nodes that run pods.
     async fn populate(
         &self,
-        range: LoopbackRange,
+        range: ClusterRange,
         objects: &Objects,
         cache: &Arc<Cache>,
         members: &Members,
@@ -199,7 +199,7 @@ impl Parts {
         Ok(())
     }
 
-    fn objects(&self, store: SharedStore, range: LoopbackRange) -> Objects {
+    fn objects(&self, store: SharedStore, range: ClusterRange) -> Objects {
         let node_ports = self.nodes.options.ports.node_port_range();
         let mut objects = Objects::new(store, self.registry.clone(), self.seams.clone())
             .with_built_in_admission(Arc::new(ServiceAddresses::new(range).node_ports(node_ports)))
@@ -217,7 +217,7 @@ impl Parts {
     pub(super) async fn control_plane(
         &self,
         member: Arc<dyn RunningMember>,
-        range: LoopbackRange,
+        range: ClusterRange,
         cache: Option<Arc<Cache>>,
     ) -> Result<ControlPlane, Error> {
         let objects = self.objects(member.reserve(), range);
@@ -233,7 +233,7 @@ impl Parts {
 }
 
 /// Notes the address range in the store, for clusters that are restored from a backup of it.
-async fn note_range(store: SharedStore, range: LoopbackRange) -> Result<(), quorate_store::Error> {
+async fn note_range(store: SharedStore, range: ClusterRange) -> Result<(), quorate_store::Error> {
     AgreedRange::read(&store).await?.note(&store, range).await.map(drop)
 }
 

@@ -1,7 +1,7 @@
 //! Checks whether a machine can run a server or a node: kernel, control groups, ports, ranges, firewall, clock, container engine
 //! and disk. `mini-kube doctor` prints the same [`Report`].
 //!
-//! Exported as `crate::doctor`. Each check asks the crate that would do the work. `Offline::doctor` adds the
+//! Each check asks the crate that would do the work. [`Offline::doctor`](crate::Offline::doctor) adds the
 //! checks that a start makes of the settings of its nodes.
 //!
 //! Invariants: it needs no cluster and no privileges, and says what it could not check without them. Every problem has a
@@ -15,9 +15,9 @@
 //! ```
 
 mod certificates;
+mod checks;
 mod clock;
 mod disk;
-mod doctor;
 mod executors;
 mod firewall;
 mod kernel;
@@ -26,5 +26,5 @@ mod ranges;
 mod report;
 mod servers;
 
-pub use doctor::Doctor;
+pub use checks::Doctor;
 pub use report::{Check, Finding, Report, Severity};

@@ -30,8 +30,9 @@ impl Handle {
         manifest::load_in(self.objects(), DEFAULT_NAMESPACE, file, text).await
     }
 
-    /// Loads a YAML or JSON file, in UTF-8 or UTF-16, like [`Self::load`]. It may be a pipe, such as
-    /// `/dev/stdin`. If it is a directory, the files in it that end in `.yaml`, `.yml` or `.json` are loaded in the
+    /// Loads a YAML or JSON file like [`Self::load`]. The file is in UTF-8, or in UTF-16 with a byte order mark, and may
+    /// be a pipe, such as `/dev/stdin`.
+    /// If it is a directory, the files in it that end in `.yaml`, `.yml` or `.json` are loaded in the
     /// order of their names.
     ///
     /// ```no_run

@@ -4,7 +4,7 @@ use crate::{Error, Handle};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use quorate_agent::{Agent, LogOptions};
-use quorate_executor::{ExecSession, ExecSpec};
+use quorate_executor::{ExecConfig, ExecSession};
 use quorate_types::ObjectKey;
 use std::io;
 use std::sync::Arc;
@@ -32,20 +32,20 @@ impl Handle {
         let agent = self.agent_of(pod).await;
         #[cfg(feature = "server")]
         if let (Err(_), Some(remote)) = (&agent, self.0.remote.get()) {
-            let output = remote.client_of(pod).await?.log_bytes(pod, container, options).await?;
+            let output = remote.client().log_bytes(pod, container, options).await?;
             return Ok(String::from_utf8_lossy(&output).into_owned());
         }
         let absent = format!("pod {pod} runs on no node of this process");
-        let agent = agent.map_err(|_| Error::Node { node: "(none)".to_owned(), reason: absent })?;
+        let agent = agent.map_err(|_| Error::node_message("(none)", absent))?;
         let output = agent.logs(pod, Some(container), options.clone()).await;
-        output.map_err(|error| Error::node(agent.node_name(), &error))
+        output.map_err(|error| Error::node(agent.node_name(), error))
     }
 
     /// Reads the log of a container in chunks of bytes, so that it need not fit into memory. Chunks may end within a
     /// line. If reading fails later, the last item of the stream is the error.
     ///
     /// # Errors
-    /// As for [`Self::logs`], or the node runs a release that cannot stream logs.
+    /// As for [`Self::logs`].
     #[quorate_macros::boxed]
     pub async fn stream_logs(
         &self,
@@ -91,13 +91,7 @@ impl Handle {
         let agent = self.agent_of(pod).await;
         #[cfg(feature = "server")]
         if let (Err(_), Some(remote)) = (&agent, self.0.remote.get()) {
-            let client = remote.client_of(pod).await?;
-            let log = client.stream_logs(pod, container, options, follow).await?;
-            return log.ok_or_else(|| {
-                Error::other(format!(
-                    "the node of pod {pod} is too old to stream logs: upgrade it, or use `logs`"
-                ))
-            });
+            return Ok(remote.client().stream_logs(pod, container, options, follow).await?);
         }
         let agent = agent?;
         let log = if follow {
@@ -105,7 +99,7 @@ impl Handle {
         } else {
             agent.stream_logs(pod, container, options.clone()).await
         };
-        log.map_err(|error| Error::node(agent.node_name(), &error))
+        log.map_err(|error| Error::node(agent.node_name(), error))
     }
 
     /// Runs an additional command in a container, on whichever node it runs.
@@ -117,12 +111,12 @@ impl Handle {
         &self,
         pod: &ObjectKey,
         container: &str,
-        exec: &ExecSpec,
+        exec: &ExecConfig,
     ) -> Result<ExecSession, Error> {
         let agent = self.agent_of(pod).await;
         #[cfg(feature = "server")]
         if let (Err(_), Some(remote)) = (&agent, self.0.remote.get()) {
-            return Ok(remote.client_of(pod).await?.exec(pod, container, exec).await?);
+            return Ok(remote.client().exec(pod, container, exec).await?);
         }
         Ok(agent?.exec(pod, container, exec).await?)
     }
@@ -141,7 +135,7 @@ impl Handle {
         let agent = self.agent_of(pod).await;
         #[cfg(feature = "server")]
         if let (Err(_), Some(remote)) = (&agent, self.0.remote.get()) {
-            return Ok(remote.client_of(pod).await?.attach(pod, container, stdin).await?);
+            return Ok(remote.client().attach(pod, container, stdin).await?);
         }
         Ok(agent?.attach(pod, container, stdin).await?)
     }

@@ -3,7 +3,7 @@
 use super::NodeOptions;
 use crate::Error;
 use crate::doctor::{Check, Doctor, Severity};
-use quorate_agent::{AgentBuilder, CredentialProviders};
+use quorate_agent::{AgentOptions, CredentialProviders};
 use quorate_embedded::DirLock;
 use rustix::fs::{Access, access};
 use std::path::Path;
@@ -110,7 +110,7 @@ impl NodeOptions {
         let providers = self.provider_paths.as_ref().map_or(Ok(()), |(config, bin_dir)| {
             CredentialProviders::load(config, bin_dir).map(|loaded| self.providers = loaded)
         });
-        for checked in [providers, AgentBuilder::check_unsafe_sysctls(&self.unsafe_sysctls)] {
+        for checked in [providers, AgentOptions::check_unsafe_sysctls(&self.unsafe_sysctls)] {
             match checked {
                 Ok(()) => {}
                 Err(quorate_agent::Error::Option { option, reason }) => {

@@ -133,10 +133,11 @@ impl Clients {
         let heartbeat = nodes.options.timing.heartbeat;
         let registration = Registration::new(join, &self.urls, &self.token, heartbeat).await?;
         let (address, store) = (registration.pod_addresses().host(), Some(objects.store().clone()));
-        let configure = nodes.options.configure(&seams, number)?;
-        let context = NodeContext { name, dir: dir.join("run"), address, store, seams };
-        let options = nodes.options.agent(context, &dir, &nodes.executors).await?;
-        let node = registration.start(options, configure).await?;
+        let context =
+            NodeContext { name, dir: dir.join("run"), address, store, seams: seams.clone() };
+        let mut options = nodes.options.agent(context, &dir, &nodes.executors).await?;
+        nodes.options.configure(&mut options, &seams, number)?;
+        let node = registration.start(options).await?;
         let agent = Arc::clone(node.agent());
         self.running.lock().insert(number, node);
         Ok(agent)

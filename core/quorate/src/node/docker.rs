@@ -25,5 +25,5 @@ async fn connect(
     let mut options = DockerOptions::new(name, dir);
     options.socket = socket;
     let executor = DockerExecutor::connect(options, node.seams.clone()).await;
-    Ok(executor.map_err(|error| Error::node(&node.name, &error))?)
+    Ok(executor.map_err(|error| Error::node(&node.name, error))?)
 }

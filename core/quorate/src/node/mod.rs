@@ -43,7 +43,7 @@ use crate::Error;
 use futures::future::join_all;
 use quorate_agent::pod_range::PodNetworks;
 use quorate_agent::{Agent, PodAddresses, StopMode, init};
-use quorate_network::LoopbackRange;
+use quorate_network::ClusterRange;
 use quorate_reconcile::Cache;
 use quorate_resources::Objects;
 use std::collections::BTreeMap;
@@ -84,7 +84,7 @@ impl NodeLauncher {
     pub(crate) async fn start(
         &self,
         number: u8,
-        range: LoopbackRange,
+        range: ClusterRange,
         objects: Objects,
         cache: Arc<Cache>,
     ) -> Result<Arc<Agent>, Error> {
@@ -104,7 +104,7 @@ impl NodeLauncher {
         let seams = objects.seams().clone();
         let default = || PodAddresses::new(range.node_subnet(number), 24);
         let pods = self.options.networks.as_ref().map_or_else(default, |it| it.node(number));
-        let pods = pods.map_err(|reason| Error::Node { node: name.clone(), reason })?;
+        let pods = pods.map_err(|reason| Error::node_message(&name, reason))?;
         let context = NodeContext {
             name: name.clone(),
             dir: dir.join("run"),
@@ -125,17 +125,18 @@ impl NodeLauncher {
             .listen(number, &options, &seams.clock)
             .await
             .inspect(|it| options.port = Some(it.port()));
-        let mut agent = Agent::builder(control_plane(objects), cache, options);
-        agent = agent.service_proxy(self.has_proxy);
-        agent =
-            match (self.options.refused_networks().map(str::to_owned), self.options.pod_networks) {
-                (_, PodNetworks::Never) => agent,
-                // Events tell pods about it only if network namespaces were requested explicitly.
-                (Some(reason), PodNetworks::Always) => agent.shared_network(reason),
-                _ => agent.pod_networks(),
-            };
-        let agent = self.options.configure(&seams, number)?(agent).start().await;
-        let agent = Arc::new(agent.map_err(|error| Error::node(&name, &error))?);
+        options.has_service_proxy = self.has_proxy;
+        match (self.options.refused_networks(), self.options.pod_networks) {
+            (_, PodNetworks::Never) => {}
+            // Events tell pods the reason only if network namespaces were requested explicitly.
+            (Some(reason), PodNetworks::Always) => {
+                options.shared_network_reason = Some(reason.to_owned());
+            }
+            _ => options.pod_networks = true,
+        }
+        self.options.configure(&mut options, &seams, number)?;
+        let agent = Agent::start(control_plane(objects), cache, options).await;
+        let agent = Arc::new(agent.map_err(|error| Error::node(&name, error))?);
         #[cfg(feature = "server")]
         if let Some((ports, server)) = self.kubelet_ports.as_ref().zip(server) {
             ports.serve(number, server, agent.clone(), seams.clock);
@@ -150,7 +151,7 @@ pub(crate) async fn stop_with_pods(nodes: &Nodes, mode: StopMode) -> Result<(), 
     let nodes: Vec<Arc<Agent>> = nodes.lock().await.values().cloned().collect();
     let mode = if nodes.is_empty() { StopMode::LeaveTasks } else { init::stop_mode(mode).await };
     let stop = |node: Arc<Agent>| async move {
-        node.stop(mode).await.map_err(|error| Error::node(node.node_name(), &error))
+        node.stop(mode).await.map_err(|error| Error::node(node.node_name(), error))
     };
     let stopping: Vec<_> =
         nodes.into_iter().filter(|_| mode != StopMode::LeaveTasks).map(stop).collect();

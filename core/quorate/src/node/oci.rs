@@ -34,7 +34,7 @@ impl NodeOptions {
                 Err(error) if optional => {
                     tracing::info!(node = node.name, %error, "pods cannot run as containers");
                 }
-                Err(error) => return Err(Error::node(&node.name, &error)),
+                Err(error) => return Err(Error::node(&node.name, error)),
             }
         }
         Ok(executors)

@@ -3,13 +3,12 @@
 use super::NodeTiming;
 use super::context::{ExecutorFactory, NodeContext};
 use crate::Error;
-use futures::future::{join_all, try_join_all};
+use futures::future::try_join_all;
 use quorate_agent::backend::Backend;
 use quorate_agent::csi::VolumeDriver;
 use quorate_agent::devices::DevicePlugin;
 use quorate_agent::pod_range::{AddressUsers, PodNetworks, PodRange};
-use quorate_agent::{AgentBuilder, AgentOptions, Capacity, CredentialProviders, NodeResources};
-use quorate_embedded::Members;
+use quorate_agent::{AgentOptions, CredentialProviders, NodeResources};
 use quorate_kinds::k8s_openapi::api::core::v1::Taint;
 use quorate_kinds::runtime_class::{IMAGE_SOURCE, ImageSource};
 use quorate_network::{CidrOptions, ClusterRange, DeclaredCidrs};
@@ -20,16 +19,11 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-/// The cluster version from which on all members know private addresses. The first release does not start in a cluster
-/// that has them.
-const PRIVATE_SINCE: u8 = 4;
-
 /// The node settings that [`ClusterBuilder`](crate::ClusterBuilder) and [`WorkerBuilder`](crate::WorkerBuilder) have in
 /// common.
 #[derive(Clone, Default)]
 pub(crate) struct NodeOptions {
     pub(crate) timing: NodeTiming,
-    pub(crate) capacity: Capacity,
     pub(crate) resources: NodeResources,
     pub(crate) memory_eviction_threshold: Option<u64>,
     pub(crate) docker: Option<PathBuf>,
@@ -139,14 +133,9 @@ impl NodeOptions {
         range: ClusterRange,
         objects: &Objects,
         users: AddressUsers,
-        members: &Members,
     ) -> Result<(), Error> {
-        let clock = &*objects.seams().clock;
-        let asked: Vec<_> =
-            members.values().map(|member| member.all_read(PRIVATE_SINCE, clock)).collect();
-        let supported = async { join_all(asked).await.into_iter().all(|knows| knows) };
         let (own, cidrs) = (self.pod_networks, &self.cidrs);
-        let settled = PodRange::settle_with(objects, range, own, users, cidrs, supported).await?;
+        let settled = PodRange::settle_with(objects, range, own, users, cidrs).await?;
         self.declared.get_or_init(|| settled.declared.clone());
         self.networks = Some(settled);
         Ok(())
@@ -204,7 +193,6 @@ impl NodeOptions {
     ) -> Result<AgentOptions, Error> {
         let mut options = AgentOptions::new(&context.name, dir);
         options.labels.clone_from(&self.labels);
-        options.capacity = self.capacity;
         if let Some((limits, bytes)) =
             options.memory_pressure.as_mut().zip(self.memory_eviction_threshold)
         {
@@ -229,39 +217,34 @@ impl NodeOptions {
         (has_process || self.docker.is_some() || self.executors.is_empty()).then_some(source)
     }
 
-    /// Returns what adds the resources, the network backends and the plugins to an agent.
+    /// Adds what only a running agent needs: its resources, network backends and plugins. `number` is that of the node in
+    /// this process.
     pub(crate) fn configure(
         &self,
+        options: &mut AgentOptions,
         seams: &Seams,
         number: u8,
-    ) -> Result<impl FnOnce(AgentBuilder) -> AgentBuilder + use<>, Error> {
+    ) -> Result<(), Error> {
         let backends = self.backend.with_ports(seams, self.ports.for_node(number));
-        let backends = backends.map_err(|error| Error::Builder {
+        options.network_backends = backends.map_err(|error| Error::Builder {
             field: "network_backend",
             reason: format!("cannot create a certificate: {error}"),
         })?;
-        let (resources, drivers) = (self.resources.clone(), self.drivers.clone());
-        let (sysctls, logs) = (self.unsafe_sysctls.clone(), self.pod_logs_dir.clone());
-        let providers = self.providers.clone();
-        let external_ips = self.external_ips.clone();
-        let advertised = self.advertised;
-        let node_ports = self.node_port_addresses.clone();
-        let taints = self.taints.clone();
-        let devices = if number == 0 { self.device_plugins.clone() } else { Vec::new() };
-        #[cfg(feature = "plugins")]
-        let kubelet_dir = self.kubelet_dir.clone().filter(|_| number == 0);
-        Ok(move |agent: AgentBuilder| {
-            let agent = agent.allowed_unsafe_sysctls(sysctls).image_credential_providers(providers);
-            let agent = agent.taints(taints);
-            let agent = logs.into_iter().fold(agent, AgentBuilder::pod_logs_dir);
-            let agent = devices.into_iter().fold(agent, AgentBuilder::device_plugin);
+        options.resources = self.resources.clone();
+        options.taints.clone_from(&self.taints);
+        options.allowed_unsafe_sysctls.clone_from(&self.unsafe_sysctls);
+        options.credential_providers = self.providers.clone();
+        options.pod_logs_dir.clone_from(&self.pod_logs_dir);
+        options.volume_drivers.clone_from(&self.drivers);
+        options.external_ips.clone_from(&self.external_ips);
+        options.default_external_ip = self.advertised;
+        options.node_port_addresses.clone_from(&self.node_port_addresses);
+        // A device, like the kubelet's directory, belongs to one node.
+        if number == 0 {
+            options.device_plugins.clone_from(&self.device_plugins);
             #[cfg(feature = "plugins")]
-            let agent = kubelet_dir.into_iter().fold(agent, AgentBuilder::kubelet_dir);
-            let agent = external_ips.into_iter().fold(agent, AgentBuilder::external_ip);
-            let agent = advertised.into_iter().fold(agent, AgentBuilder::default_external_ip);
-            let agent = node_ports.into_iter().fold(agent, AgentBuilder::node_port_addresses);
-            let agent = backends.into_iter().fold(agent, AgentBuilder::network_backend);
-            drivers.into_iter().fold(agent, AgentBuilder::volume_driver).resources(resources)
-        })
+            options.kubelet_dir.clone_from(&self.kubelet_dir);
+        }
+        Ok(())
     }
 }

@@ -34,6 +34,6 @@ pub(super) fn factory(
         options.blobs = blobs.of(context);
         options.shim = command(shim.clone());
         let executor = ProcessExecutor::new(options, context.seams.clone());
-        Ok(executor.map_err(|error| Error::node(&context.name, &error))?)
+        Ok(executor.map_err(|error| Error::node(&context.name, error))?)
     })
 }

@@ -34,7 +34,7 @@ impl Cluster {
                      which keeps them and their volumes; or run `mini-kube stop-pods --data-dir {other}`, and move \
                      nodes/{name}/volumes from there to this data directory"
                 );
-                return Err(Error::Node { node: name.to_owned(), reason });
+                return Err(Error::node_message(name, reason));
             }
         }
         Ok(release_node(self.objects(), name, restored).await?)

@@ -49,9 +49,8 @@ impl NodeOptions {
                 seams: seams.clone(),
             };
             let options = node.agent(context, &dir, executors).await?;
-            let stopped =
-                quorate_agent::unstable::stop_pods_within(&options, seams, max_grace).await;
-            stopped.map_err(|error| Error::node(&name, &error))
+            let stopped = quorate_agent::stop_pods_within(&options, seams, max_grace).await;
+            stopped.map_err(|error| Error::node(&name, error))
         });
         join_all(stopping).await.into_iter().sum()
     }

@@ -30,9 +30,9 @@ impl NodeOptions {
             for change in &settings.changes {
                 change(&mut options);
             }
-            let host = host.clone().map_err(|error| Error::node(&context.name, &error))?;
+            let host = host.clone().map_err(|error| Error::node(&context.name, error))?;
             let executor = WasmExecutor::with_host(options, host, context.seams.clone());
-            let executor = executor.map_err(|error| Error::node(&context.name, &error))?;
+            let executor = executor.map_err(|error| Error::node(&context.name, error))?;
             // Workers of an earlier agent must not be left without one.
             if in_workers || has_pods(&context.dir.join(WORKERS)) {
                 return workers(executor, &program, shim.clone(), context);
@@ -80,7 +80,7 @@ fn workers(
     options.shim = super::process::command(shim);
     let processes = quorate_process::ProcessExecutor::new(options, context.seams.clone());
     let workers = processes.and_then(|processes| WasmWorkers::new(compiler, program, processes));
-    Ok(workers.map_err(|error| Error::node(&context.name, &error))?)
+    Ok(workers.map_err(|error| Error::node(&context.name, error))?)
 }
 
 #[cfg(not(feature = "process"))]

@@ -14,4 +14,7 @@
 //! ```
 
 #[doc(inline)]
-pub use quorate_coordination::*;
+pub use quorate_coordination::{
+    Changes, Election, Entry, Error, Event, Fence, Leader, Leadership, LockGuard, Map,
+    RangeWatcher, Session, for_each_term, leader_found, leader_lost, while_leading,
+};

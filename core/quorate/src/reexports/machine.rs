@@ -27,4 +27,10 @@
 //! ```
 
 #[doc(inline)]
-pub use quorate_machine::*;
+pub use quorate_machine::{
+    Announcement, AsKey, Client, Context, Cursor, Entry, Error, Event, Fence, Index, IndexClient,
+    IndexHandle, IndexSnapshot, Machines, Migration, Mirror, Next, OpenTables, Page, Prefix,
+    Proposer, Query, ReconcileError, Reconciler, RequestId, Rows, RuntimeMetrics, Schema, Snapshot,
+    Stale, State, StateMachine, Table, TableClient, TableHandle, TableMachine, Timer, TimerHandle,
+    check_versions, mirror, testing,
+};

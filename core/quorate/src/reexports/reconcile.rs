@@ -31,4 +31,7 @@
 //! ```
 
 #[doc(inline)]
-pub use quorate_reconcile::*;
+pub use quorate_reconcile::{
+    Cache, CacheBuilder, CacheChange, Context, Error, EventType, Next, Reconciler, RuntimeMetrics,
+    Snapshot, SyncingCache, Triggers, Watch, while_leading,
+};

@@ -10,5 +10,14 @@
 //! # cluster.shutdown().await }
 //! ```
 
+#[doc(hidden)]
+pub use quorate_resources::derive;
 #[doc(inline)]
-pub use quorate_resources::*;
+pub use quorate_resources::{
+    Action, Admission, Admitted, Api, Applied, ApplyConfiguration, ApplyOptions, Change, Claims,
+    Column, Committed, DeleteOptions, Deleted, Error, FieldError, FieldReason, ForKind, GroupKind,
+    HasSchema, Kind, KindInfo, MergeKeys, Metadata, Object, ObjectKey, ObjectList, ObjectPage,
+    Objects, Operation, OwnerReference, PageRequest, PartRequest, Patch, Propagation, Registry,
+    Request, Revision, ScalePaths, Selector, StoredPage, Term, Typed, TypedAdmission, Uid, custom,
+    manifest, ownership, patch, pod, schema, timestamp,
+};

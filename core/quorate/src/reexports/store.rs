@@ -11,4 +11,10 @@
 //! ```
 
 #[doc(inline)]
-pub use quorate_store::*;
+pub use quorate_store::{
+    AuthError, AutoCompaction, Certainty, Compare, CompareOp, CompareTarget, Consistency, Error,
+    Event, EventKind, KeyRange, KeyValue, LeaseGranted, LeaseTimeToLive, MemoryStore, Op,
+    OpResponse, ProgressRequester, PutOp, RangeRequest, RangeResponse, RequestId, RevisionFilter,
+    SharedStore, Sort, SortTarget, Status, Store, Txn, TxnResponse, Unavailability, WatchBatch,
+    WatchRequest, WatchStream, auto_compact, wrapper,
+};

@@ -19,7 +19,6 @@ use quorate_control_plane::serving::{
     RunningServer, Storage,
 };
 use quorate_macros::async_impl;
-use quorate_server::access::JoinTokens;
 use quorate_server::{Api, PodReach};
 use quorate_store::SharedStore;
 use quorate_worker::kubelet_api::{NodeClient, Pods, RemoteNodes, Tunnels};
@@ -209,11 +208,9 @@ impl Cluster {
     fn reach_nodes(&self, keys: &NodeKeys) -> Result<(), Cause> {
         let clock = &self.objects().seams().clock;
         let (identity, renewal) = keys.client_identity(clock.clone())?;
-        let client = NodeClient::new(self.cache().clone(), clock.clone(), keys.secret());
-        let client =
-            client.with_certificate(identity).with_tunnels(Tunnels::new(self.objects().seams()));
-        let tokens = JoinTokens::new(self.objects().clone());
-        let remote = RemoteNodes::new(client, tokens, renewal);
+        let client = NodeClient::new(self.cache().clone(), clock.clone(), identity);
+        let client = client.with_tunnels(Tunnels::new(self.objects().seams()));
+        let remote = RemoteNodes::new(client, renewal);
         self.handle.0.remote.get_or_init(|| Arc::new(remote));
         Ok(())
     }

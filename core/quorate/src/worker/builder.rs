@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 /// Configures a [`Worker`].
 pub struct WorkerBuilder {
     options: JoinOptions,
-    pub(crate) node: NodeOptions,
+    node: NodeOptions,
     components: Components,
     proxy: ProxyOptions,
     manifests: Option<PathBuf>,
@@ -177,6 +177,7 @@ impl WorkerBuilder {
     ) -> Result<Worker, Error> {
         check_dns_subdomain(&self.options.name)
             .map_err(|error| Error::Builder { field: "name", reason: error.to_string() })?;
+        crate::tls::require_provider()?;
         self.node.check().await?;
         self.options.taints.clone_from(&self.node.taints);
         self.options.ports = self.node.ports;
@@ -215,13 +216,14 @@ impl WorkerBuilder {
             self.node.blobs.remote = Some(std::sync::Arc::new(client));
         }
         self.node.declared.get_or_init(|| registration.cidrs().clone());
-        let (configure, address) =
-            (self.node.configure(&seams, 0)?, registration.pod_addresses().host());
-        let context = NodeContext { name, dir: dir.join("run"), address, store: None, seams };
+        let address = registration.pod_addresses().host();
+        let context =
+            NodeContext { name, dir: dir.join("run"), address, store: None, seams: seams.clone() };
         let mut options =
             self.node.agent(context, &dir, &self.node.factories(1, Some(&dir))).await?;
+        self.node.configure(&mut options, &seams, 0)?;
         options.manifests = self.manifests;
-        Ok(Worker { node: registration.start(options, configure).await?, detected, _lock: lock })
+        Ok(Worker { node: registration.start(options).await?, detected, _lock: lock })
     }
 }
 

@@ -74,7 +74,7 @@ impl Worker {
 
     async fn end(self, mode: StopMode) -> Result<(), Error> {
         let stopped = self.agent().stop(init::stop_mode(mode).await).await;
-        stopped.map_err(|error| Error::node(self.agent().node_name(), &error))
+        stopped.map_err(|error| Error::node(self.agent().node_name(), error))
     }
 }
 
@@ -90,6 +90,6 @@ impl From<quorate_worker::Error> for Error {
 
 impl From<NodeError> for Error {
     fn from(error: NodeError) -> Self {
-        Self::node(&error.node, &*error.source)
+        Self::node(&error.node, error.source)
     }
 }

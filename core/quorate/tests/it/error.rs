@@ -14,13 +14,16 @@ fn standard_errors_convert_with_the_question_mark() {
 }
 
 #[test]
-fn an_error_of_a_member_has_its_causes_in_its_reason() {
+fn an_error_of_a_member_has_a_source_and_its_causes_in_its_reason() {
     #[derive(Debug, thiserror::Error)]
     #[error("member 2 cannot write")]
     struct CannotWrite(#[source] std::io::Error);
 
     let cause = CannotWrite(std::io::Error::other("no disk"));
-    let error = quorate_embedded::Error::member(quorate::types::MemberId(2), &cause);
-    let quorate::Error::Member { member, reason } = quorate::Error::from(error) else { panic!() };
+    let error = quorate_embedded::Error::member(quorate::types::MemberId(2), cause);
+    let quorate::Error::Member { member, reason, source } = quorate::Error::from(error) else {
+        panic!()
+    };
     assert_eq!((member.0, reason.as_str()), (2, "cannot write: no disk"));
+    assert!(source.unwrap().is::<CannotWrite>());
 }

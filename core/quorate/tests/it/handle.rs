@@ -55,7 +55,7 @@ impl Reconciler for Blocks {
     async fn reconcile(&self, _: &Context, key: &ObjectKey) -> Result<Next, Error> {
         self.0.send(key.name.clone()).map_err(Error::failed)?;
         while key.name.starts_with("stuck-") && self.1.has_changed().is_ok() {
-            quorate::seams::park_for(Duration::from_millis(10));
+            quorate_seams::park_for(Duration::from_millis(10));
         }
         Ok(Next::Done)
     }

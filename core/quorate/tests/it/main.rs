@@ -18,7 +18,6 @@ mod handle;
 mod instance;
 #[cfg(feature = "process")]
 mod jobs;
-mod legacy;
 mod manifests;
 #[cfg(all(feature = "process", feature = "raft", feature = "server", feature = "worker"))]
 mod serve;

@@ -113,7 +113,7 @@ async fn an_address_is_enough_for_get_logs_and_exec() {
     streams_logs(&cluster).await;
     let web = ObjectKey::namespaced("default", "web");
     let error = cluster.logs(&web, "absent", &Default::default()).await.unwrap_err();
-    assert!(matches!(error, quorate::Error::Node { .. }), "{error}");
+    assert!(matches!(error, quorate::Error::Node { source: Some(_), .. }), "{error}");
     exec(address, "web", "command=/bin/echo&command=hello", "hello\n").await;
     let metrics = get(address, "/metrics").await;
     assert!(metrics.contains("\nquorate_cluster_version{member="), "{metrics}");
@@ -241,7 +241,7 @@ async fn node_address(cluster: &Cluster, node: &str) -> SocketAddr {
 
 /// Asks a node for the log of the pod `web`, with a certificate from a file or with a header.
 async fn ask_node(address: SocketAddr, certificate: Option<&Path>, header: &str) -> String {
-    let any = Arc::new(AnyServer::new(quorate_tls::provider()));
+    let any = Arc::new(AnyServer::default());
     let builder = client_builder().unwrap().dangerous().with_custom_certificate_verifier(any);
     let identity = certificate.map(|file| std::fs::read(file).unwrap());
     let stream = handshake(builder, identity, address).await;

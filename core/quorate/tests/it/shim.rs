@@ -21,7 +21,7 @@ spec:
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_test_is_its_own_shim() {
-    // Programs of earlier releases make this call when their runtime has threads already.
+    // The call is harmless even in a runtime that has threads already.
     quorate::maybe_shim();
     let (dir, program) = (tempfile::tempdir().unwrap(), std::env::current_exe().unwrap());
     let cluster = Cluster::builder().data_dir(dir.path()).agents(1).start().await.unwrap();

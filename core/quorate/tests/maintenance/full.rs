@@ -77,7 +77,7 @@ async fn fill(cluster: &Cluster, from: usize) -> usize {
     panic!("100 MB fit a quota of {QUOTA} bytes")
 }
 
-async fn renewals(cluster: &Cluster) -> Vec<Option<quorate::kinds::MicroTime>> {
+async fn renewals(cluster: &Cluster) -> Vec<Option<quorate_kinds::MicroTime>> {
     let leases = cluster.handle().api::<Lease>(Some("kube-node-lease"));
     let leases = leases.list(&Selector::everything()).await.unwrap().1;
     assert_eq!(leases.len(), 2);

@@ -3,7 +3,7 @@
 use crate::servers::{joining, members, replicates, server};
 use crate::{LIMIT, addresses, eventually, read, refusal, shut_down};
 use futures::StreamExt;
-use quorate::executor::{ExecEvent, ExecSpec};
+use quorate::executor::{ExecConfig, ExecEvent};
 use quorate::kinds::{Node, Pod};
 use quorate::types::ObjectKey;
 use quorate::{AdminClient, Cluster, Peers, ServeOptions};
@@ -63,7 +63,7 @@ async fn a_cluster_of_one_process_grows_with_its_data_its_pods_and_its_certifica
     logged(&a, "new").await;
     logged(&b, "old").await;
     let command = ["/bin/echo", "hello"].map(str::to_owned).into();
-    let echo = ExecSpec { command, ..ExecSpec::default() };
+    let echo = ExecConfig { command, ..ExecConfig::default() };
     let mut events = b.handle().exec(&key, "main", &echo).await.unwrap().events;
     assert!(matches!(events.next().await, Some(Ok(ExecEvent::Stdout(text))) if text == "hello\n"));
     assert_eq!(running(&b.snapshot()), Some(before));

@@ -7,7 +7,6 @@ mod backup;
 mod churn;
 mod damage;
 #[cfg(feature = "server")]
-mod divergence;
 mod full;
 #[cfg(feature = "server")]
 mod grow;
@@ -15,6 +14,7 @@ mod grow;
 mod indexes;
 #[cfg(feature = "server")]
 mod join;
+mod machines;
 mod members;
 #[cfg(feature = "server")]
 mod peer_tls;

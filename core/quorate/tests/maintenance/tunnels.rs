@@ -5,7 +5,7 @@ use crate::servers::{joining, server};
 use crate::{LIMIT, eventually, shut_down};
 use quorate::agent::Ports;
 use quorate::client::{Call, Channel, ClientIdentity, ClientOptions};
-use quorate::executor::ExecSpec;
+use quorate::executor::ExecConfig;
 use quorate::server::{Kubeconfig, KubeconfigUser};
 use quorate::types::{GroupKind, ObjectKey};
 use quorate::{Cluster, Worker};
@@ -54,7 +54,7 @@ fn behind_firewall(test: impl AsyncFnOnce(&Path) + Send + 'static) {
 }
 
 async fn reaches_the_pod(cluster: &Cluster) {
-    let exec = ExecSpec { command: vec!["/bin/hang".to_owned()], ..ExecSpec::default() };
+    let exec = ExecConfig { command: vec!["/bin/hang".to_owned()], ..ExecConfig::default() };
     let pod = ObjectKey::namespaced("default", "web");
     let phase = || {
         cluster.handle().snapshot().get::<quorate::kinds::Pod>(&pod)?.status.as_ref()?.phase.clone()

@@ -7,9 +7,9 @@
 
 mod upload;
 
-pub use quorate_images::{Blobs, Digest};
-pub use upload::{MAX_PUSH_BYTES, pack};
+pub(super) use upload::pack;
 
+use quorate_images::{Blobs, Digest};
 use quorate_macros::async_impl;
 use quorate_store::{Error, KeyRange, Op, RangeRequest, SharedStore, Txn};
 use std::fmt;
@@ -20,7 +20,9 @@ const ENTRIES: &str = "/quorate/blobs/entries/";
 const CHUNKS: &str = "/quorate/blobs/pieces/";
 
 /// The size of each chunk of a blob but the last.
-pub const CHUNK_BYTES: usize = 1 << 20;
+pub(super) const CHUNK_BYTES: usize = 1 << 20;
+/// The largest blob that is pushed. Nodes fetch no larger one.
+pub(super) const MAX_PUSH_BYTES: u64 = 256 << 20;
 
 /// Programs in the cluster's store. Pods on any node run them as the image `blob://sha256:…`.
 #[derive(Clone)]
@@ -56,7 +58,8 @@ impl BlobStore {
     /// under their names. Returns the digest, for `image: blob://…`.
     ///
     /// # Errors
-    /// As for [`pack`], or the store has not accepted all of it. It is safe to retry.
+    /// A file cannot be read, the directory is empty, the blob would exceed 256 MiB, or the store has not accepted all of
+    /// the blob. It is safe to retry.
     pub async fn push(&self, path: impl Into<std::path::PathBuf>) -> io::Result<Digest> {
         self.put(&pack(path.into()).await?).await.map_err(io::Error::other)
     }

@@ -1,6 +1,6 @@
 //! Uploads in steps, for clients that reach the store through a server: chunk by chunk, and then the entry.
 
-use crate::blobs::store::{BlobStore, CHUNKS, chunk_key, entry_key};
+use super::{BlobStore, CHUNKS, MAX_PUSH_BYTES, chunk_key, entry_key};
 use quorate_images::Digest;
 use quorate_seams::spawn_blocking;
 use quorate_store::{Compare, Error, RangeRequest, Txn};
@@ -8,14 +8,11 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 
-/// The largest blob that is pushed. Nodes fetch no larger one.
-pub const MAX_PUSH_BYTES: u64 = 256 << 20;
-
 /// The blob that [`BlobStore::push`] stores for a path.
 ///
 /// # Errors
 /// A file cannot be read, the directory is empty, or the blob would exceed [`MAX_PUSH_BYTES`].
-pub async fn pack(path: PathBuf) -> io::Result<Vec<u8>> {
+pub(crate) async fn pack(path: PathBuf) -> io::Result<Vec<u8>> {
     let packed = spawn_blocking(move || quorate_images::pack(&path, MAX_PUSH_BYTES)).await;
     packed.unwrap_or_else(|| Err(io::Error::other("packing it panicked")))
 }

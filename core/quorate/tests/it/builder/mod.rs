@@ -4,6 +4,11 @@
 mod autoscaler;
 #[cfg(all(feature = "server", feature = "simulated"))]
 mod explain;
+#[cfg(feature = "server")]
+mod ingress;
+#[cfg(all(feature = "process", feature = "raft", feature = "server"))]
+mod nodes;
+mod settings;
 #[cfg(feature = "simulated")]
 mod simulated;
 mod start;
@@ -20,14 +25,11 @@ const MAP: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: map}\n";
 #[derive(Debug)]
 struct Anywhere;
 
-#[allow(deprecated, reason = "released programs have such plugins")]
-impl Filter for Anywhere {
+impl Plugin for Anywhere {
+    type State = ();
+
     fn name(&self) -> &'static str {
         "Anywhere"
-    }
-
-    fn filter(&self, _: &PodInfo, _: &NodeInfo) -> Result<(), Refusal> {
-        Ok(())
     }
 }
 
@@ -41,9 +43,8 @@ async fn invalid_settings_are_reported_before_anything_starts() {
     says(refusal(nodes().nodes(|nodes| nodes.shim("no-such-folder"))).await, here);
     let error = refusal(Cluster::builder().disable(quorate::Component::controller("jobs"))).await;
     assert!(error.contains("\"-jobs\"") && error.contains(" job,"), "{error}");
-    #[expect(deprecated, reason = "programs of 0.1.0 call it")]
-    let error = refusal(Cluster::builder().filter(Anywhere).bare()).await;
-    assert!(error.contains("filter") && error.contains("scheduler"), "{error}");
+    let error = refusal(Cluster::builder().plugin(Anywhere).bare()).await;
+    assert!(error.contains("plugin") && error.contains("scheduler"), "{error}");
     assert!(!data.exists());
 }
 

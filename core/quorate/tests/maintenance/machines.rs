@@ -1,4 +1,4 @@
-//! A state machine that is not deterministic leaves the objects of its server alone.
+//! State machines on servers: only the leader runs a command, and a watch ends with its cluster.
 
 use crate::servers::{joining, server};
 use crate::{eventually, shut_down};

@@ -5,11 +5,10 @@ use quorate::agent::csi::{
     self, NodePublishVolumeRequest, NodeUnpublishVolumeRequest, VolumeDriver,
 };
 use quorate::agent::devices::{Allocation, Device, DevicePlugin};
-use quorate::agent::{Capacity, NodeResources, Ports};
+use quorate::agent::{NodeResources, Ports};
 use quorate::kinds::Node;
-use quorate::network::CidrOptions;
 use quorate::types::{ObjectKey, Quantity};
-use quorate::{Backend, Cluster, NodeTiming, ServeOptions, Worker, async_trait, json};
+use quorate::{Backend, Cluster, Component, NodeConfig, ServeOptions, Worker, async_trait, json};
 use quorate_test_support::fake_executor::FakeExecutor;
 use std::time::Duration;
 
@@ -49,7 +48,14 @@ impl VolumeDriver for Empty {
     }
 }
 
-/// Waits until a node has the label, the capacity and the resources that these tests set.
+fn configure(node: NodeConfig) -> NodeConfig {
+    let resources = NodeResources::default()
+        .offer("pods", Quantity::from_units(7))
+        .offer("example.com/seat", Quantity::from_units(3));
+    node.label("rack", "a").resources(resources).device_plugin(Chip).volume_driver(Empty)
+}
+
+/// Waits until a node has the label and the resources that [`configure`] sets.
 async fn is_as_configured(cluster: &Cluster, name: &str) {
     let wanted = [
         ("/status/capacity/pods", "7"),
@@ -71,21 +77,14 @@ async fn is_as_configured(cluster: &Cluster, name: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_get_their_settings_and_workers_stop() {
     let dir = tempfile::tempdir().unwrap();
-    let capacity = Capacity { pods: 7, ..Capacity::default() };
-    let seats = || NodeResources::default().offer("example.com/seat", Quantity::from_units(3));
     let builder = Cluster::builder()
         .data_dir(dir.path().join("data"))
         .agents(1)
         .executor(|_| Ok(FakeExecutor::new()))
-        .node_label("rack", "a")
-        .node_capacity(capacity)
-        .node_resources(seats())
-        .device_plugin(Chip)
-        .volume_driver(Empty)
-        .pod_networks_if_possible()
-        .pod_networks(false)
-        .service_lb(false)
-        .proxy(None);
+        .nodes(configure)
+        .network(|network| network.pod_networks_if_possible().pod_networks(false))
+        .disable(Component::ServiceLb)
+        .disable(Component::ServiceProxy);
     let cluster = builder.serve(ServeOptions::new("127.0.0.1:0").tls()).start().await.unwrap();
     is_as_configured(&cluster, "node-1").await;
 
@@ -94,19 +93,14 @@ async fn nodes_get_their_settings_and_workers_stop() {
     let join = async |name: &str| {
         let builder = Worker::builder(name, dir.path().join(name))
             .executor(|_| Ok(FakeExecutor::new()))
-            .label("rack", "a")
-            .capacity(capacity)
-            .resources(seats())
-            .timing(NodeTiming::default())
-            .device_plugin(Chip)
-            .volume_driver(Empty)
-            .proxy(None);
+            .node(configure)
+            .disable(Component::ServiceProxy);
         let worker = builder.join([url], token).await.unwrap();
         is_as_configured(&cluster, name).await;
         worker
     };
-    join("one").await.stop().await.unwrap();
-    join("two").await.shut_down(Duration::ZERO, Duration::ZERO).await.unwrap();
+    join("one").await.shutdown().await.unwrap();
+    join("two").await.stop_pods_and_shutdown(Duration::ZERO, Duration::ZERO).await.unwrap();
     cluster.shutdown().await.unwrap();
 }
 
@@ -119,21 +113,18 @@ async fn both_builders_refuse_invalid_settings_of_nodes() {
     let rejoin = async |builder: quorate::WorkerBuilder| {
         builder.rejoin(["https://127.0.0.1:1"]).await.unwrap_err()
     };
-    says(refusal(cluster().shim(&absent)).await, "no-such-file");
-    says(rejoin(worker().shim(&absent)).await, "no-such-file");
+    says(refusal(cluster().nodes(|nodes| nodes.shim(&absent))).await, "no-such-file");
+    says(rejoin(worker().node(|node| node.shim(&absent))).await, "no-such-file");
 
     // With an executor, nodes need no shim.
     let cluster = || cluster().executor(|_| Ok(FakeExecutor::new()));
     let worker = || worker().executor(|_| Ok(FakeExecutor::new()));
-    says(refusal(cluster().image_credential_providers(&absent, &absent)).await, "image_credential");
-    says(rejoin(worker().image_credential_providers(&absent, &absent)).await, "image_credential");
-    says(refusal(cluster().allowed_unsafe_sysctls(["no.such"])).await, "no.such");
-
-    let worker = worker().host_path(&absent).pod_logs_dir(&absent);
-    let worker = worker.network_backend(Backend::HostGateway).ports(Ports::default());
-    #[cfg(feature = "plugins")]
-    let worker = worker.kubelet_dir(&absent);
-    says(rejoin(worker.allowed_unsafe_sysctls(["no.such"])).await, "no.such");
+    let providers = |node: NodeConfig| node.image_credential_providers(&absent, &absent);
+    says(refusal(cluster().nodes(providers)).await, "image_credential");
+    says(rejoin(worker().node(providers)).await, "image_credential");
+    let sysctls = |node: NodeConfig| node.allowed_unsafe_sysctls(["no.such"]);
+    says(refusal(cluster().nodes(sysctls)).await, "no.such");
+    says(rejoin(worker().node(sysctls)).await, "no.such");
 }
 
 #[tokio::test]
@@ -141,17 +132,14 @@ async fn the_doctor_gets_the_settings() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("file");
     std::fs::write(&file, "").unwrap();
-    let builder = Cluster::builder()
-        .data_dir(dir.path())
-        .host_path(dir.path().join("absent"))
-        .pod_logs_dir(file.join("logs"))
-        .network_backend(Backend::WireGuard)
-        .ports(Ports::default().kubelet(12_345))
-        .cidrs(CidrOptions::default())
-        .node_address([127, 0, 0, 1].into());
-    #[cfg(feature = "plugins")]
-    let builder = builder.kubelet_dir(dir.path());
-    let doctor = format!("{:?}", builder.doctor().await);
+    let builder = Cluster::builder().data_dir(dir.path()).nodes(|nodes| {
+        nodes
+            .host_path(dir.path().join("absent"))
+            .pod_logs_dir(file.join("logs"))
+            .network_backend(Backend::WireGuard)
+            .ports(Ports::default().kubelet(12_345))
+    });
+    let doctor = format!("{:?}", builder.offline().doctor().await);
     for part in ["host_path: ", "pod_logs_dir: ", "WireGuard", "12345"] {
         says(&doctor, part);
     }

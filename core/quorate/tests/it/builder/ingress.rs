@@ -1,6 +1,6 @@
-//! The admission plugin of Ingresses runs where `ingress` was called among the application's plugins.
+//! The admission plugin of Ingresses runs where the Ingress proxy was enabled among the application's plugins.
 
-use quorate::ingress_proxy::IngressOptions;
+use quorate::Component::Ingress;
 use quorate::resources::{Admission, Claims, Error, Object, Objects, Operation};
 use quorate::{Cluster, ClusterBuilder, async_trait};
 
@@ -35,18 +35,17 @@ impl Admission for Restrict {
 /// Whether the built-in plugin has seen the annotation, in a cluster that was made bare afterwards.
 async fn sees_annotation(builder: ClusterBuilder) -> bool {
     let cluster = builder.bare().start().await.unwrap();
-    let applied = cluster.apply("web.yaml", INGRESS).await.unwrap();
+    let applied = cluster.load("web.yaml", INGRESS).await.unwrap();
     cluster.shutdown().await.unwrap();
     applied[0].object.metadata.annotations.contains_key("quorate.dev/strict-annotations")
 }
 
 #[tokio::test]
 async fn the_order_of_calls_is_the_order_of_admission() {
-    let options = || Some(IngressOptions::default());
-    let own_first = || Cluster::builder().admission(Restrict).ingress(options());
-    let own_last = || Cluster::builder().ingress(options()).admission(Restrict);
+    let own_first = || Cluster::builder().admission(Restrict).enable(Ingress);
+    let own_last = || Cluster::builder().enable(Ingress).admission(Restrict);
     assert!(sees_annotation(own_first()).await);
     assert!(!sees_annotation(own_last()).await);
-    assert!(sees_annotation(own_last().ingress(options())).await);
-    assert!(!sees_annotation(own_first().ingress(None)).await);
+    assert!(sees_annotation(own_last().enable(Ingress)).await);
+    assert!(!sees_annotation(own_first().disable(Ingress)).await);
 }
