@@ -10,31 +10,8 @@ use std::fmt;
 use std::pin::Pin;
 use std::time::Duration;
 
-/// A command that a client wants to run in a container. Executors get it as an [`ExecConfig`].
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ExecSpec {
-    /// Program and arguments; never empty.
-    pub command: Vec<String>,
-    /// Whether it gets a terminal. All output then arrives as [`ExecEvent::Stdout`].
-    pub tty: bool,
-    /// Whether its standard input stays open; otherwise it is at end of file from the start.
-    pub stdin: bool,
-    /// Initial size of its terminal, if known.
-    pub size: Option<TerminalSize>,
-}
-
-impl ExecSpec {
-    /// The same command for an executor, without a timeout.
-    #[must_use]
-    pub fn config(&self) -> ExecConfig {
-        let Self { command, tty, stdin, size } = self.clone();
-        ExecConfig { command, tty, stdin, size, timeout: None }
-    }
-}
-
 /// A command to run in the environment of a running task.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ExecConfig {
     /// Program and arguments; never empty.
     pub command: Vec<String>,
@@ -46,7 +23,8 @@ pub struct ExecConfig {
     pub size: Option<TerminalSize>,
     /// For probes and hooks: if it still runs after this time, it is killed with its children, even if its session has
     /// been dropped. What a command that ends in time has started goes on. Executors without
-    /// [`Capabilities::exec_timeouts`](crate::Capabilities::exec_timeouts) ignore it.
+    /// [`Capabilities::exec_timeouts`](crate::Capabilities::exec_timeouts) ignore it, and the kubelet API
+    /// does not carry it to another node.
     pub timeout: Option<Duration>,
 }
 

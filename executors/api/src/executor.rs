@@ -1,9 +1,8 @@
 //! The trait [`Executor`].
 
 use crate::{
-    Error, Event, ExecConfig, ExecSession, ExecSpec, ExitRecord, Found, JobSession, Observed,
-    PodResources, Pull, PullPolicy, Resources, Started, Stop, TaskConfig, TaskId, TaskResources,
-    Usage, job, legacy,
+    Error, Event, ExecConfig, ExecSession, ExitRecord, Found, JobSession, Observed, PodResources,
+    Pull, PullPolicy, Started, Stop, TaskConfig, TaskId, TaskResources, Usage, job,
 };
 use async_trait::async_trait;
 use futures::stream::BoxStream;
@@ -67,7 +66,7 @@ pub struct Capabilities {
     /// [`crate::TaskMount::propagation`] is followed. A mode that the executor cannot provide is an
     /// error.
     pub mount_propagation: bool,
-    /// [`Executor::resize`] works.
+    /// [`Executor::resize_task`] works.
     pub resize: bool,
     /// [`TaskConfig::user_namespace`] is followed, or else the task fails.
     pub user_namespaces: bool,
@@ -130,13 +129,10 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
     async fn health(&self) -> Health;
 
     /// Makes an image available on this node, with the pod's pull policy and credentials. Dropping the future cancels it.
-    /// Every executor implements this; the default is only for those that were written for an earlier release.
     ///
     /// # Errors
     /// [`Error::Artifact`] if there is no such image, or if this pod may not use it.
-    async fn pull(&self, image: &str, _how: &Pull) -> Result<(), Error> {
-        legacy::prepare(self, image).await
-    }
+    async fn pull(&self, image: &str, how: &Pull) -> Result<(), Error>;
 
     /// Asks the registry whether these logins allow the pull of an image that is on this node already. The agent calls
     /// this before a pod uses an image that was pulled with the Secrets of another. An image that comes from no
@@ -205,14 +201,11 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
         Ok(())
     }
 
-    /// Registers a task without starting it. Every executor implements this; the default is only for those that
-    /// were written for an earlier release.
+    /// Registers a task without starting it.
     ///
     /// # Errors
     /// The task is invalid or unsupported, or the backend cannot be used.
-    async fn create_task(&self, task: &TaskConfig) -> Result<(), Error> {
-        legacy::create(self, task).await
-    }
+    async fn create_task(&self, task: &TaskConfig) -> Result<(), Error>;
 
     /// Creates a sandbox for a pod and returns its network namespace: a namespace with only a
     /// loopback interface, and a host name. All tasks that are created with [`TaskConfig::sandbox`]
@@ -381,8 +374,8 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
     /// # Errors
     /// [`Error::Unsupported`] without that capability; otherwise the task is not running, the
     /// command cannot be started, or the backend cannot be used.
-    async fn exec_task(&self, task: &TaskId, exec: &ExecConfig) -> Result<ExecSession, Error> {
-        legacy::exec(self, task, exec).await
+    async fn exec_task(&self, task: &TaskId, _exec: &ExecConfig) -> Result<ExecSession, Error> {
+        Err(unsupported(self.kind(), "running a command in", task))
     }
 
     /// Attaches to the main process of a running task: to its output from now on and, with `stdin`,
@@ -402,8 +395,8 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
     /// # Errors
     /// [`Error::Unsupported`] without that capability; otherwise the task is not running, the
     /// kernel rejects a limit, or the backend cannot be used.
-    async fn resize_task(&self, task: &TaskId, to: TaskResources) -> Result<(), Error> {
-        legacy::resize(self, task, to).await
+    async fn resize_task(&self, task: &TaskId, _to: TaskResources) -> Result<(), Error> {
+        Err(unsupported(self.kind(), "resizing", task))
     }
 
     /// The resource usage of a running task. Optional: [`Capabilities::usage`].
@@ -433,50 +426,6 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
     /// The backend cannot be used.
     async fn shared_memory(&self, _pod: &Uid) -> Result<u64, Error> {
         Ok(0)
-    }
-
-    #[deprecated(note = "use `create_task`")]
-    #[doc(hidden)]
-    #[allow(deprecated, reason = "it is released")]
-    async fn create(&self, _spec: &legacy::TaskSpec) -> Result<(), Error> {
-        let what = "`create`; implement and call `Executor::create_task`".to_owned();
-        Err(Error::Unsupported { executor: self.kind(), what })
-    }
-
-    #[deprecated(note = "use `create_task`")]
-    #[doc(hidden)]
-    #[allow(deprecated, reason = "it is released")]
-    async fn create_with(
-        &self,
-        spec: &legacy::TaskSpec,
-        _extras: &legacy::TaskExtras,
-    ) -> Result<(), Error> {
-        self.create(spec).await
-    }
-
-    #[deprecated(note = "use `pull`")]
-    #[doc(hidden)]
-    async fn prepare(&self, _image: &str) -> Result<(), Error> {
-        let what = "`prepare`; implement and call `Executor::pull`".to_owned();
-        Err(Error::Unsupported { executor: self.kind(), what })
-    }
-
-    #[deprecated(note = "use `exec_task`")]
-    #[doc(hidden)]
-    async fn exec(&self, task: &TaskId, _exec: &ExecSpec) -> Result<ExecSession, Error> {
-        Err(unsupported(self.kind(), "running a command in", task))
-    }
-
-    #[deprecated(note = "use `resize_task`")]
-    #[doc(hidden)]
-    #[allow(deprecated, reason = "it is released")]
-    async fn resize(
-        &self,
-        task: &TaskId,
-        _limits: Resources,
-        _extras: &legacy::TaskExtras,
-    ) -> Result<(), Error> {
-        Err(unsupported(self.kind(), "resizing", task))
     }
 }
 

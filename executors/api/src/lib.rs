@@ -37,10 +37,10 @@ mod executor;
 mod exit;
 mod function;
 mod hints;
+mod image_name;
 mod isolation;
 mod job;
 mod ledger;
-mod legacy;
 mod lines;
 mod log;
 pub mod memory;
@@ -72,11 +72,12 @@ pub use descriptor::Descriptor;
 pub use device::{DeviceNode, OciHook};
 pub use disk::{disk_usage, inode_usage, label_tree, remove_tree, share_tree, tree_usage};
 pub use error::Error;
-pub use exec::{ExecConfig, ExecEvent, ExecInput, ExecResize, ExecSession, ExecSpec, TerminalSize};
+pub use exec::{ExecConfig, ExecEvent, ExecInput, ExecResize, ExecSession, TerminalSize};
 pub use executor::{Capabilities, Executor, Health, SharedExecutor};
 pub use exit::{ExitCause, ExitRecord};
 pub use function::{Call, FnExecutor};
 pub use hints::Hints;
+pub use image_name::ImageName;
 pub use isolation::{MountPropagation, NamespaceMode, Sysctl, SysctlNamespace};
 pub use job::{
     Child, ExitStatus, Job, JobControl, JobError, JobErrorKind, JobEvent, JobSession, JobSpec,
@@ -85,8 +86,6 @@ pub use job::{
 #[doc(hidden)]
 pub use job::{START_ON_ATTACH, WAITING_FOR_ATTACH, detach_job};
 pub use ledger::Ledger;
-#[expect(deprecated, reason = "they are released")]
-pub use legacy::{TaskExtras, TaskSpec};
 pub use lines::{CriLines, MAX_LINE, rfc3339};
 pub use log::LogFile;
 pub use mount::TaskMount;

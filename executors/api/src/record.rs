@@ -7,8 +7,8 @@
 //! {"crc32c":"…","started_ms":5}
 //! ```
 //!
-//! Earlier releases wrote neither the checksum nor the newline. They ignore the field, and their
-//! records are read without a check. Only a file that has *neither* mark counts as such a record, so
+//! A stored record may have neither the checksum nor the newline, because early releases wrote none.
+//! Such a record is read without a check. Only a file that has *neither* mark counts as such a record, so
 //! no flipped bit and no truncation can turn the check off.
 //!
 //! ```
@@ -53,7 +53,7 @@ pub fn encode<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
     Ok([CHECKSUM_PREFIX, checksum(&rest).as_bytes(), &rest].concat())
 }
 
-/// Decodes a record, which may be one of an earlier release.
+/// Decodes a record, with or without a checksum.
 ///
 /// # Errors
 /// [`ErrorKind::InvalidData`] if the record is damaged or is not a `T`.

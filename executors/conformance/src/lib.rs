@@ -32,7 +32,6 @@ mod case;
 mod cases;
 mod failure;
 pub mod faulty;
-mod legacy;
 mod log;
 mod probe;
 mod report;

@@ -125,7 +125,7 @@ impl Probe {
     /// The executable cannot be read.
     pub fn rootfs(&self) -> std::io::Result<Vec<u8>> {
         let name = Self::IN_IMAGE.trim_start_matches('/');
-        Ok(tar::of_program(name, &std::fs::read(&self.path)?))
+        tar::of_program(name, &std::fs::read(&self.path)?)
     }
 
     /// The executable file.

@@ -8,7 +8,7 @@ use std::path::{Path, absolute};
 
 /// The name of a node on the engine, which other clusters with equally named nodes may also use. The executor finds
 /// its containers by this name: with another one, it would start them all again. The name of the first start is
-/// therefore kept twice, in a record with a checksum and in the plain file that earlier releases read.
+/// therefore kept twice, in a record with a checksum and in a plain file, from which a damaged record is repaired.
 #[doc(hidden)]
 pub fn engine_name(data_dir: &Path, node: &str, disk: &SharedDisk) -> io::Result<String> {
     let (dir, disk) = (data_dir.join("docker"), &**disk);

@@ -13,7 +13,9 @@ use crate::output::Outputs;
 use crate::pins::Pins;
 use crate::pod_groups::PodGroups;
 use crate::stopper::Stopper;
-use crate::{blueprint, completeness, exec_timeout, image, names, session, signal, state, stopper};
+use crate::{
+    completeness, container_config, exec_timeout, image, names, session, signal, state, stopper,
+};
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, iter};
 use quorate_executor::unstable::run_as_task;
@@ -374,18 +376,16 @@ impl Executor for DockerExecutor {
         self.shared.pod_groups.limit(&self.shared.options.socket, driver, pod, resources).await
     }
 
-    quorate_executor::legacy_methods!(prepare(self, image) => self.shared.prepare(image); exec, resize);
-
     async fn create_task(&self, spec: &TaskConfig) -> Result<(), Error> {
-        let mut blueprint = blueprint::of(spec, &self.shared.options)?;
-        blueprint.cgroup_parent = self.shared.pod_groups.parent(&spec.id.pod);
+        let mut container_config = container_config::of(spec, &self.shared.options)?;
+        container_config.cgroup_parent = self.shared.pod_groups.parent(&spec.id.pod);
         self.shared.check_user(spec).await?;
         if let (None, Some(group)) = (spec.security.user, spec.security.group) {
-            blueprint.user = Some(self.shared.user_in_group(spec, group).await?);
+            container_config.user = Some(self.shared.user_in_group(spec, group).await?);
         }
         if [spec.pid_namespace, spec.ipc_namespace].contains(&NamespaceMode::Pod) {
             let sandbox = self.shared.sandbox(&spec.id.pod, spec.host_name.as_deref()).await?;
-            blueprint
+            container_config
                 .ipc
                 .take_if(|_| spec.ipc_namespace == NamespaceMode::Pod && !sandbox.shares_ipc);
         }
@@ -395,9 +395,9 @@ impl Executor for DockerExecutor {
             && let Some(Container { pid: Some(pid), .. }) = self.shared.look(target).await?
         {
             // Podman keeps a container for as long as another one names it, and so could not replace the target.
-            blueprint.processes = Some(format!("ns:/proc/{pid}/ns/pid"));
+            container_config.processes = Some(format!("ns:/proc/{pid}/ns/pid"));
         }
-        self.shared.create(spec, blueprint).await
+        self.shared.create(spec, container_config).await
     }
 
     async fn open_sandbox(&self, pod: &Uid, host_name: Option<&str>) -> Result<OwnedFd, Error> {
@@ -599,7 +599,7 @@ impl Executor for DockerExecutor {
             let what = format!("resizing task {task} with {info}");
             return Err(Error::Unsupported { executor: KIND, what });
         }
-        let resources = blueprint::resources(to, &self.shared.options);
+        let resources = container_config::resources(to, &self.shared.options);
         let (calls, name) = (&self.shared.calls, names::container(task));
         match self.shared.while_running(task, calls.engine.update(&name, &resources)).await? {
             Ok(()) => Ok(()),

@@ -3,7 +3,7 @@
 use crate::calls::{Calls, engine_error};
 use crate::engine::{EngineError, EngineResult};
 use futures::stream::{BoxStream, TryStreamExt};
-use quorate_executor::{Error, Login, Pull, PullPolicy};
+use quorate_executor::{Error, ImageName, Login, Pull, PullPolicy};
 use std::time::Duration;
 
 /// Makes sure that the engine has an image. Returns whether it had to be pulled.
@@ -34,7 +34,7 @@ pub(crate) async fn prepare(
             "is not present on this engine, and the pull policy is Never; load it",
         ));
     }
-    let (registry, repository) = (registry(image), repository(image));
+    let ImageName { registry, repository, .. } = ImageName::split(image);
     let logins = how.logins.iter().filter(|login| login.is_for_repository(registry, &repository));
     // Like a kubelet, try all logins: each may have access to other images of the registry. If they
     // have expired, the image may still be public.
@@ -84,32 +84,13 @@ fn pulled(image: &str, fault: &EngineError) -> Error {
     }
 }
 
-/// The registry of an image: the first part of its name, if it looks like a host.
-pub(crate) fn registry(image: &str) -> &str {
-    match image.split_once('/') {
-        Some((host, _)) if host.contains(['.', ':']) || host == "localhost" => host,
-        _ => "docker.io",
-    }
-}
-
-/// An image's name without its registry. On Docker Hub, a name without a namespace is in `library`.
-fn repository(image: &str) -> String {
-    let registry = registry(image);
-    let name = image.strip_prefix(registry).and_then(|it| it.strip_prefix('/')).unwrap_or(image);
-    let is_official = registry == "docker.io" && !name.contains('/');
-    if is_official { format!("library/{name}") } else { name.to_owned() }
-}
-
 /// Splits an image reference into name and tag, `latest` by default. A reference by digest has no
 /// tag.
 pub(crate) fn name_and_tag(image: &str) -> (&str, Option<&str>) {
-    if image.contains('@') {
-        return (image, None);
-    }
-    // A colon before a slash separates the registry's port.
-    match image.rsplit_once(':') {
-        Some((name, tag)) if !tag.contains('/') => (name, Some(tag)),
-        _ => (image, Some("latest")),
+    match ImageName::split(image) {
+        ImageName { digest: Some(_), .. } => (image, None),
+        ImageName { tag: Some(tag), .. } => (&image[..image.len() - tag.len() - 1], Some(tag)),
+        _ => (image, Some(ImageName::DEFAULT_TAG)),
     }
 }
 
@@ -144,19 +125,6 @@ mod tests {
         assert!(poll!(&mut pulling).is_pending());
         clock.advance(time_limit);
         assert!(matches!(poll!(&mut pulling), Poll::Ready(Err(EngineError::Lost(_)))));
-    }
-
-    #[test]
-    fn a_registry_is_named_like_a_host() {
-        for (image, host) in [
-            ("busybox", "docker.io"),
-            ("team/web:2", "docker.io"),
-            ("ghcr.io/team/web", "ghcr.io"),
-            ("localhost/web", "localhost"),
-            ("host:5000/web", "host:5000"),
-        ] {
-            assert_eq!(registry(image), host);
-        }
     }
 
     #[test]

@@ -35,9 +35,9 @@
 //! # drop(executor); Ok(()) }
 //! ```
 
-mod blueprint;
 mod calls;
 mod completeness;
+mod container_config;
 mod deadlines;
 mod diagnosis;
 mod engine;

@@ -6,7 +6,7 @@ pub(crate) const IMAGE: &str = "quorate-pause:2";
 pub(crate) const PROGRAM: &str = "/pause";
 
 /// The root file system as a tar archive.
-pub(crate) fn rootfs() -> Vec<u8> {
+pub(crate) fn rootfs() -> std::io::Result<Vec<u8>> {
     let program = quorate_executor::pause::program();
     quorate_executor::tar::of_program(PROGRAM.trim_start_matches('/'), &program)
 }
@@ -21,7 +21,7 @@ mod tests {
     #[test]
     fn the_archive_holds_a_program_that_reaps_children_and_waits() {
         let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("rootfs.tar"), rootfs()).unwrap();
+        std::fs::write(dir.path().join("rootfs.tar"), rootfs().unwrap()).unwrap();
         let unpacked = Command::new("tar").args(["-xf", "rootfs.tar"]).current_dir(&dir).status();
         assert!(unpacked.unwrap().success());
         let program = dir.path().join("pause");

@@ -199,7 +199,7 @@ mod tests {
         let sub = with_sub_path(&mut node);
         let pins = Pins { is_seen: false, ..Pins::new(node.dir.path()) };
         let options = &node.executor.shared.options;
-        let mut container = crate::blueprint::of(&node.spec, options).unwrap();
+        let mut container = crate::container_config::of(&node.spec, options).unwrap();
         pins.pin(&node.spec, &mut container).await.unwrap();
         assert_eq!(container.binds[0].source, sub);
         node.spec.mounts[0].contested = true;

@@ -39,11 +39,6 @@ impl Shared {
         Ok(())
     }
 
-    /// The same with the executor's own pull policy.
-    pub(crate) async fn prepare(&self, image: &str) -> Result<(), Error> {
-        self.pull(image, &Pull { policy: self.options.pull, logins: Vec::new() }).await
-    }
-
     async fn describe(&self, image: &str) -> Option<Image> {
         self.calls.ask(self.calls.engine.image(image)).await.ok().flatten()
     }

@@ -57,18 +57,24 @@ impl Shared {
                 }
                 // Being removed, or started just now.
                 Some(_) => self.calls.clock.sleep(POLL_INTERVAL).await,
-                None => self.create_sandbox(name, self.blueprint(pod, host_name)).await?,
+                None => self.create_sandbox(name, self.container_config(pod, host_name)).await?,
             }
         }
         Err(EngineError::Lost("the container is not running".to_owned()))
     }
 
-    async fn create_sandbox(&self, name: &str, blueprint: ContainerConfig) -> EngineResult<()> {
+    async fn create_sandbox(
+        &self,
+        name: &str,
+        container_config: ContainerConfig,
+    ) -> EngineResult<()> {
         let engine = &self.calls.engine;
-        match self.calls.ask(engine.create(name, &blueprint)).await {
+        match self.calls.ask(engine.create(name, &container_config)).await {
             Err(EngineError::Missing(_)) => {
                 let program = [pause::PROGRAM.to_owned()];
-                let image = engine.import(Bytes::from(pause::rootfs()), pause::IMAGE, &program);
+                let rootfs =
+                    pause::rootfs().map_err(|error| EngineError::Failed(error.to_string()))?;
+                let image = engine.import(Bytes::from(rootfs), pause::IMAGE, &program);
                 self.calls.ask(image).await
             }
             Err(EngineError::Conflict(_)) => {
@@ -113,7 +119,7 @@ impl Shared {
     }
 
     /// A container without privileges, whose network has only a loopback interface.
-    fn blueprint(&self, pod: &Uid, host_name: Option<&str>) -> ContainerConfig {
+    fn container_config(&self, pod: &Uid, host_name: Option<&str>) -> ContainerConfig {
         ContainerConfig {
             image: pause::IMAGE.to_owned(),
             labels: names::sandbox_labels(pod, &self.options.node),

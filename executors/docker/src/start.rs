@@ -88,7 +88,7 @@ impl Shared {
     pub(crate) async fn create(
         &self,
         spec: &TaskConfig,
-        mut blueprint: ContainerConfig,
+        mut container_config: ContainerConfig,
     ) -> Result<(), Error> {
         // The mounts of a container must not be pinned again while it starts.
         let name = names::container(&spec.id);
@@ -99,8 +99,8 @@ impl Shared {
         if self.owns_container(&spec.id).await? {
             return Ok(());
         }
-        self.pins.pin(spec, &mut blueprint).await?;
-        let created = self.ask_to_create(&spec.id, &blueprint).await;
+        self.pins.pin(spec, &mut container_config).await?;
+        let created = self.ask_to_create(&spec.id, &container_config).await;
         // If the engine has not responded, the container may still appear.
         if created.as_ref().is_err_and(|error| !is_inconclusive(error)) {
             self.pins.release(&spec.id).await;
@@ -108,18 +108,22 @@ impl Shared {
         created
     }
 
-    async fn ask_to_create(&self, task: &TaskId, blueprint: &ContainerConfig) -> Result<(), Error> {
+    async fn ask_to_create(
+        &self,
+        task: &TaskId,
+        container_config: &ContainerConfig,
+    ) -> Result<(), Error> {
         let name = names::container(task);
-        let mut answer = self.calls.ask(self.calls.engine.create(&name, blueprint)).await;
+        let mut answer = self.calls.ask(self.calls.engine.create(&name, container_config)).await;
         if let Err(EngineError::Missing(_)) = answer {
             // The image has been removed since it was prepared.
-            self.prepare(&blueprint.image).await?;
-            answer = self.calls.ask(self.calls.engine.create(&name, blueprint)).await;
+            self.prepare(&container_config.image).await?;
+            answer = self.calls.ask(self.calls.engine.create(&name, container_config)).await;
         }
         let fault = match answer {
             Ok(()) => return Ok(()),
             Err(EngineError::Missing(reason)) => {
-                return Err(image::artifact(&blueprint.image, &reason));
+                return Err(image::artifact(&container_config.image, &reason));
             }
             Err(fault) => fault,
         };

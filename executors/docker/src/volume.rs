@@ -48,7 +48,8 @@ mod tests {
         let end = [0_u8; 1024];
         let mut archive = Vec::new();
         for (name, content) in files {
-            archive.extend_from_slice(of_program(name, content).strip_suffix(&end[..]).unwrap());
+            let single = of_program(name, content).unwrap();
+            archive.extend_from_slice(single.strip_suffix(&end[..]).unwrap());
         }
         archive.extend(end);
         archive

@@ -23,7 +23,7 @@ impl Digest {
     /// Only the hexadecimal digits.
     #[must_use]
     pub fn hex(&self) -> String {
-        self.0.iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(self.0)
     }
 }
 
@@ -33,17 +33,13 @@ impl FromStr for Digest {
     fn from_str(text: &str) -> Result<Self, String> {
         let wrong =
             || format!("invalid digest {text:?}: expected sha256: and 64 lower-case hex digits");
-        let digits = text.strip_prefix("sha256:").ok_or_else(wrong)?.as_bytes();
-        let value = |digit: u8| match digit {
-            b'0'..=b'9' => Some(digit - b'0'),
-            b'a'..=b'f' => Some(digit - b'a' + 10),
-            _ => None,
-        };
-        let (pairs, rest) = digits.as_chunks::<2>();
-        let bytes: Option<Vec<u8>> =
-            pairs.iter().map(|[high, low]| Some(value(*high)? << 4 | value(*low)?)).collect();
-        let bytes = bytes.filter(|_| rest.is_empty()).ok_or_else(wrong)?;
-        bytes.try_into().map(Self).map_err(|_| wrong())
+        let digits = text.strip_prefix("sha256:").ok_or_else(wrong)?;
+        if digits.bytes().any(|digit| digit.is_ascii_uppercase()) {
+            return Err(wrong());
+        }
+        let mut bytes = [0; 32];
+        hex::decode_to_slice(digits, &mut bytes).map_err(|_| wrong())?;
+        Ok(Self(bytes))
     }
 }
 
@@ -73,6 +69,7 @@ mod tests {
         for wrong in [&hex, "sha256:", "sha256:ba", &text[..70], &text.to_uppercase(), "md5:00"] {
             assert!(wrong.parse::<Digest>().is_err(), "{wrong}");
         }
+        assert!(format!("sha256:{}", hex.to_uppercase()).parse::<Digest>().is_err());
         assert!(format!("{text}0").parse::<Digest>().is_err());
     }
 }

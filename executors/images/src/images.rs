@@ -8,7 +8,7 @@ mod volume;
 
 use crate::artifact::{Files, Location, Trees};
 use crate::blobs::{digest_up_to, read_up_to};
-use crate::keep::ContentCache;
+use crate::content_cache::ContentCache;
 use crate::layers::{Name, blocking};
 use crate::locks::Locks;
 use crate::registry::{MAX_MANIFEST_BYTES, Registries};

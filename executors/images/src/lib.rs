@@ -19,29 +19,30 @@
 //!
 //! # Features
 //!
-//! - `layers`: Has no effect: the module `layers` is always there.
+//! - `ring`: TLS by rustls' provider for *ring*.
+//! - `aws-lc-rs`: TLS by rustls' provider for AWS-LC. It wins over `ring`.
 //! - `spin`: Reads `spin.toml` in container images.
 
 mod artifact;
 mod blobs;
+mod content_cache;
 mod digest;
+mod eviction;
 mod failure;
 mod images;
-mod keep;
 pub mod layers;
 mod locks;
 mod platform;
 mod reference;
 mod registry;
-mod room;
 mod trust;
 
 pub use artifact::{Artifact, Program, names_registry, pack};
 pub use blobs::{BlobDir, Blobs};
 pub use digest::Digest;
+pub use eviction::{make_room, mark_used};
 pub use failure::Failure;
 pub use images::{ImageOptions, Images};
 pub use platform::Platform;
 pub use reference::{Reference, Remote};
-pub use room::{make_room, mark_used};
 pub use trust::Trust;

@@ -215,8 +215,6 @@ impl Executor for OciExecutor {
         blocking("copying the files of an image", copy).await
     }
 
-    quorate_executor::legacy_methods!(prepare(self, image) => self.pull(image, &Pull::default()); exec, resize);
-
     async fn create_task(&self, spec: &TaskConfig) -> Result<(), Error> {
         let (spec, container) = self.container(spec).await?;
         self.shims.create_oci_task(&spec, container).await

@@ -12,6 +12,11 @@
 //! let executor = OciExecutor::new("/var/lib/my-app/oci", options, quorate_seams::Seams::system())?;
 //! # Ok::<(), quorate_executor::Error>(())
 //! ```
+//!
+//! # Features
+//!
+//! - `ring`: TLS by rustls' provider for *ring*.
+//! - `aws-lc-rs`: TLS by rustls' provider for AWS-LC. It wins over `ring`.
 
 mod app_armor;
 mod config;

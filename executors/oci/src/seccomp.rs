@@ -8,14 +8,18 @@ use std::path::Path;
 
 /// Reads a profile of the node, in the format of the OCI runtime specification.
 pub(crate) fn read(path: &Path) -> Result<Value, ContextError> {
-    let text = std::fs::read_to_string(path).map_err(ContextError::wrap);
-    text.and_then(|text| parse(&text))
+    std::fs::read(path)
+        .map_err(ContextError::wrap)
+        .and_then(|bytes| parse(&bytes))
         .with_context(|| format!("seccomp profile {}", path.display()))
 }
 
-fn parse(text: &str) -> Result<Value, ContextError> {
-    let profile: Value =
-        serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(ContextError::wrap)?;
+fn parse(bytes: &[u8]) -> Result<Value, ContextError> {
+    let (text, _, had_errors) = encoding_rs::UTF_8.decode(bytes);
+    if had_errors {
+        return Err("the file is not valid UTF-8".into());
+    }
+    let profile: Value = serde_json::from_str(&text).map_err(ContextError::wrap)?;
     // runc takes an empty profile for none.
     if profile["defaultAction"].as_str().is_none_or(str::is_empty) {
         return Err("it has no defaultAction".into());
@@ -43,4 +47,22 @@ pub(crate) fn annotations(profile: &SeccompProfile) -> Value {
         bytes.extend(instruction.k.to_ne_bytes());
     }
     json!({ "run.oci.seccomp_bpf_data": BASE64_STANDARD.encode(bytes) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_profile_may_be_utf16_with_a_mark_but_not_malformed() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("profile.json");
+        let text = "\u{feff}{\"defaultAction\": \"SCMP_ACT_LOG\"}";
+        let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        std::fs::write(&path, utf16).unwrap();
+        assert_eq!(read(&path).unwrap()["defaultAction"], "SCMP_ACT_LOG");
+        std::fs::write(&path, b"{\"defaultAction\": \"\xff\"}").unwrap();
+        let error = read(&path).unwrap_err().to_string();
+        assert!(error.contains("profile.json") && error.contains("not valid UTF-8"), "{error}");
+    }
 }

@@ -328,11 +328,6 @@ impl Executor for ProcessExecutor {
         spawn_blocking(limit).await.unwrap_or(Ok(()))
     }
 
-    quorate_executor::legacy_methods! {
-        prepare(self, image) => async { image::pull(image, &Pull::default(), &self.shared).await };
-        exec, resize
-    }
-
     async fn create_task(&self, spec: &TaskConfig) -> Result<(), Error> {
         let mut launch = self.launch(spec).await?;
         let pod = self.pod(&spec.id.pod);

@@ -66,11 +66,15 @@
 //!     Ok(())
 //! }
 //! ```
+//!
+//! # Features
+//!
+//! - `ring`: TLS by rustls' provider for *ring*.
+//! - `aws-lc-rs`: TLS by rustls' provider for AWS-LC. It wins over `ring`.
 
 mod cgroup;
 mod client;
 mod executor;
-mod legacy;
 mod options;
 mod os;
 mod prepare;
@@ -78,6 +82,7 @@ mod protocol;
 mod seccomp;
 mod shared;
 mod shim;
+mod stored;
 pub mod testing;
 #[doc(hidden)]
 pub mod unstable;

@@ -30,6 +30,11 @@
 //! - If a call of an executor panics or hangs, only that call fails, and is retried.
 //! - The values of secrets are in no file and no status.
 //! - Tasks that this directory's supervisors have not created are never touched.
+//!
+//! # Features
+//!
+//! - `ring`: TLS by rustls' provider for *ring*.
+//! - `aws-lc-rs`: TLS by rustls' provider for AWS-LC. It wins over `ring`.
 
 mod check;
 #[doc(hidden)]

@@ -48,7 +48,7 @@ pub(crate) struct Admission {
 }
 
 /// Where a request runs.
-pub(crate) enum Room {
+pub(crate) enum Admitted {
     Reused(Box<Instance>),
     New(Limiter),
 }
@@ -103,7 +103,7 @@ impl Admission {
     }
 
     /// Waits for an idle instance, or for the memory of a new one.
-    pub(crate) async fn room(&self, is_probe: bool, depth: usize) -> Room {
+    pub(crate) async fn room(&self, is_probe: bool, depth: usize) -> Admitted {
         if depth > 0 {
             self.deepest.fetch_max(depth, Ordering::Relaxed);
         }
@@ -137,12 +137,12 @@ impl Admission {
     }
 
     /// With `takes_all`, no memory is left for deeper self-requests.
-    fn try_room(&self, claim: Claim, depth: usize, takes_all: bool) -> Option<Room> {
+    fn try_room(&self, claim: Claim, depth: usize, takes_all: bool) -> Option<Admitted> {
         if let Some(instance) = self.idle.take() {
-            return Some(Room::Reused(instance));
+            return Some(Admitted::Reused(instance));
         }
         let deeper = self.deepest.load(Ordering::Relaxed).saturating_sub(depth);
-        self.memory.reserve(claim, if takes_all { 0 } else { deeper }).map(Room::New)
+        self.memory.reserve(claim, if takes_all { 0 } else { deeper }).map(Admitted::New)
     }
 
     /// Takes back an instance that has answered its request.

@@ -91,8 +91,7 @@ fn engine(pool: u32) -> wasmtime::Result<(Engine, bool)> {
 fn fingerprint(engine: &Engine) -> String {
     let mut hasher = Sha(Context::new(&SHA256));
     engine.precompile_compatibility_hash().hash(&mut hasher);
-    let digest = hasher.0.finish();
-    digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(hasher.0.finish())
 }
 
 /// A digest of wasmtime's full version. When it loads machine code, it compares only the major one.

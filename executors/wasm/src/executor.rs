@@ -301,8 +301,6 @@ impl Executor for WasmExecutor {
         self.shared.node.set_services(node);
     }
 
-    quorate_executor::legacy_methods!(prepare(self, image) => self.precompile(image));
-
     async fn create_task(&self, spec: &TaskConfig) -> Result<(), Error> {
         let spec = self.resolve(spec).await?;
         let program = self.admit(&spec).await?;

@@ -58,6 +58,8 @@
 //!
 //! # Features
 //!
+//! - `ring`: TLS by rustls' provider for *ring*.
+//! - `aws-lc-rs`: TLS by rustls' provider for AWS-LC. It wins over `ring`.
 //! - `mimalloc`: The program `quorate-wasm-worker` allocates with mimalloc. The library is the same.
 
 mod admission;
@@ -82,7 +84,6 @@ mod interfaces;
 mod invoke;
 mod job;
 mod launch;
-mod legacy;
 mod limiter;
 mod lookup;
 mod measure;

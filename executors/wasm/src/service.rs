@@ -6,7 +6,7 @@
 //!
 //! Invariant: if a client disconnects before the response has begun, its guest is ended.
 
-use crate::admission::{Admission, Room};
+use crate::admission::{Admission, Admitted};
 use crate::guest::TaskContext;
 use crate::handler::{HandlerPre, Instance, Responder, authority};
 use crate::output::Log;
@@ -140,8 +140,8 @@ impl Service {
         loop {
             let limiter =
                 match self.watchdog.bound(calls, self.admission.room(is_probe, depth)).await? {
-                    Room::Reused(instance) => return Ok(instance),
-                    Room::New(limiter) => limiter,
+                    Admitted::Reused(instance) => return Ok(instance),
+                    Admitted::New(limiter) => limiter,
                 };
             let slot =
                 if is_probe { None } else { Some(self.slots.take(&*self.meter.clock).await?) };

@@ -17,8 +17,8 @@ pub(super) const DIR_PREFIX: &str = "quorate-job-";
 const TIMEOUT_MARGIN: Duration = Duration::from_secs(1);
 
 /// The settings of a [`Job`](crate::Job), as runners and placement policies see them.
-// Instances send it to each other. One of an earlier release must refuse a setting that it does not know, so a new field
-// needs a default and is not serialized while it has that value.
+// Instances send it to each other. During a rolling upgrade, an older instance must refuse a setting that it does not
+// know, so a new field needs a default and is not serialized while it has that value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

@@ -7,7 +7,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 /// What an executor adds to another one. All methods are optional, and apply to jobs as well as to other tasks. Every call
-/// of [`Executor`](crate::Executor) is passed on, also those that later releases add.
+/// of [`Executor`](crate::Executor) is passed on.
 ///
 /// ```
 /// use quorate_executor::{Capabilities, Error, FnExecutor, Job, TaskConfig, Wrapper};

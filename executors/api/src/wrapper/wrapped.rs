@@ -80,8 +80,6 @@ impl<W: Wrapper> Executor for Wrapped<W> {
         Ok(session.with_cleanup(released))
     }
 
-    crate::legacy_methods!(prepare(self, image) => self.inner.prepare(image); exec, resize);
-
     fn set_node(&self, node: Arc<dyn NodeServices>) {
         self.inner.set_node(node);
     }
@@ -215,9 +213,9 @@ impl<W: Wrapper> Executor for Wrapped<W> {
 mod tests {
     #[test]
     fn every_method_of_the_trait_is_passed_on() {
-        let (present, _deprecated) =
-            include_str!("../executor.rs").split_once("#[deprecated").unwrap();
-        let (_, methods) = present.split_once("pub trait Executor").unwrap();
+        let source = include_str!("../executor.rs");
+        let (_, rest) = source.split_once("pub trait Executor").unwrap();
+        let (methods, _) = rest.split_once("\n}\n").unwrap();
         let names = methods.split(" fn ").skip(1).map(|rest| rest.split_once('(').unwrap().0);
         let (passed, missing): (Vec<_>, Vec<_>) =
             names.partition(|name| include_str!("wrapped.rs").contains(&format!("fn {name}(")));

@@ -62,6 +62,7 @@ async fn bytes(b: &Bench<'_>) -> Verdict {
 async fn stamps(b: &Bench<'_>) -> Verdict {
     let spec = b.finished(&["lines=100"]).await?;
     let stamps: Vec<String> = b.log(&spec)?.into_iter().map(|line| line.stamp).collect();
+    same("how many lines there are", 100, stamps.len())?;
     let formed =
         |stamp: &String| stamp.len() >= 20 && stamp.as_bytes()[10] == b'T' && stamp.ends_with('Z');
     holds("stamps are RFC 3339 in UTC", stamps.iter().all(formed), &stamps)?;

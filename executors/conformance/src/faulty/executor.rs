@@ -139,8 +139,6 @@ impl Executor for Faulty {
         self.inner.pull(image, how).await
     }
 
-    quorate_executor::legacy_methods!(prepare(self, image) => self.inner.prepare(image); exec);
-
     async fn create_task(&self, spec: &TaskConfig) -> Result<(), Error> {
         let spec = &alter::spec(self.fault, spec);
         if self.has(Fault::CreateForgetsEnd) {

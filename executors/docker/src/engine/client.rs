@@ -10,7 +10,7 @@ use super::{
     Image, Message, Resources, Session, Terminal,
 };
 use super::{EngineStream, oom, streams, unless_missing};
-use crate::image::{name_and_tag, registry};
+use crate::image::name_and_tag;
 use bollard::auth::DockerCredentials;
 use bollard::exec::{CreateExecOptions, ResizeExecOptions, StartExecOptions, StartExecResults};
 use bollard::query_parameters::{
@@ -22,7 +22,7 @@ use bollard::query_parameters::{
 use bollard::{API_DEFAULT_VERSION, ClientVersion, Docker, body_full};
 use bytes::Bytes;
 use futures::stream::{StreamExt, TryStreamExt, once};
-use quorate_executor::{ExecConfig, Login, TerminalSize, Usage};
+use quorate_executor::{ExecConfig, ImageName, Login, TerminalSize, Usage};
 use quorate_macros::async_impl;
 use quorate_seams::sync::Mutex;
 use std::collections::HashMap;
@@ -188,7 +188,8 @@ impl Engine for Client {
         let login = login.map(|login| {
             // The engine may compare the address with the registry's.
             let is_pattern = login.registry.contains('*');
-            let address = if is_pattern { registry(image) } else { &login.registry };
+            let address =
+                if is_pattern { ImageName::split(image).registry } else { &login.registry };
             let token = login.identity_token();
             DockerCredentials {
                 username: token.is_none().then(|| login.user.clone()),
@@ -234,11 +235,12 @@ impl Engine for Client {
         removed.map(drop).map_err(fault)
     }
 
-    async fn create(&self, name: &str, blueprint: &ContainerConfig) -> EngineResult<()> {
+    async fn create(&self, name: &str, container_config: &ContainerConfig) -> EngineResult<()> {
         let options = CreateContainerOptions { name: Some(name.to_owned()), ..Default::default() };
         let (docker, info) = self.engine().await?;
-        let created =
-            docker.create_container(Some(options), oom::label(body(blueprint, &info)?)).await;
+        let created = docker
+            .create_container(Some(options), oom::label(body(container_config, &info)?))
+            .await;
         created.map(drop).map_err(fault)
     }
 

@@ -50,38 +50,41 @@ pub(super) fn fault(error: Error) -> EngineError {
 }
 
 pub(super) fn body(
-    blueprint: &ContainerConfig,
+    container_config: &ContainerConfig,
     engine: &EngineInfo,
 ) -> EngineResult<ContainerCreateBody> {
     let filled = |list: &[String]| (!list.is_empty()).then(|| list.to_vec());
     // With Docker, a container that shares another one's network also shares its host name.
-    let shares_host_name = !engine.is_podman && blueprint.network.starts_with("container:");
+    let shares_host_name = !engine.is_podman && container_config.network.starts_with("container:");
     Ok(ContainerCreateBody {
-        image: Some(blueprint.image.clone()),
-        entrypoint: filled(&blueprint.entrypoint),
-        cmd: filled(&blueprint.args),
-        env: Some(blueprint.env.clone()),
-        working_dir: blueprint.working_dir.clone(),
-        labels: Some(blueprint.labels.clone().into_iter().collect()),
-        user: blueprint.user.clone(),
-        hostname: blueprint.host_name.clone().filter(|_| !shares_host_name),
-        tty: Some(blueprint.console.tty),
-        open_stdin: Some(blueprint.console.stdin),
-        stdin_once: Some(blueprint.console.stdin_once),
-        stop_signal: blueprint.stop_signal.map(|signal| signal.to_string()),
+        image: Some(container_config.image.clone()),
+        entrypoint: filled(&container_config.entrypoint),
+        cmd: filled(&container_config.args),
+        env: Some(container_config.env.clone()),
+        working_dir: container_config.working_dir.clone(),
+        labels: Some(container_config.labels.clone().into_iter().collect()),
+        user: container_config.user.clone(),
+        hostname: container_config.host_name.clone().filter(|_| !shares_host_name),
+        tty: Some(container_config.console.tty),
+        open_stdin: Some(container_config.console.stdin),
+        stdin_once: Some(container_config.console.stdin_once),
+        stop_signal: container_config.stop_signal.map(|signal| signal.to_string()),
         // The agent runs the pod's probes instead of the image's health check.
         healthcheck: Some(HealthConfig {
             test: Some(vec!["NONE".to_owned()]),
             ..HealthConfig::default()
         }),
-        host_config: Some(host_config(blueprint, engine)?),
+        host_config: Some(host_config(container_config, engine)?),
         ..ContainerCreateBody::default()
     })
 }
 
-fn host_config(blueprint: &ContainerConfig, engine: &EngineInfo) -> EngineResult<HostConfig> {
+fn host_config(
+    container_config: &ContainerConfig,
+    engine: &EngineInfo,
+) -> EngineResult<HostConfig> {
     let never = Some(RestartPolicyNameEnum::NO);
-    let driver = match blueprint.log_driver.as_str() {
+    let driver = match container_config.log_driver.as_str() {
         "local" if engine.is_podman => "k8s-file",
         driver => driver,
     };
@@ -95,22 +98,22 @@ fn host_config(blueprint: &ContainerConfig, engine: &EngineInfo) -> EngineResult
         pids: engine.enforced.pids.then_some(64),
         ..Resources::default()
     };
-    let resources = if blueprint.ipc.as_deref() == Some(SHAREABLE) {
+    let resources = if container_config.ipc.as_deref() == Some(SHAREABLE) {
         &of_sandbox
     } else {
-        &blueprint.resources
+        &container_config.resources
     };
-    let security = &blueprint.security;
+    let security = &container_config.security;
     let options = [
         security.no_new_privileges.then(|| "no-new-privileges".to_owned()),
-        match &blueprint.seccomp_file {
+        match &container_config.seccomp_file {
             Some(file) if engine.is_podman => Some(format!("seccomp={}", file.display())),
-            _ => blueprint.seccomp.as_ref().map(|profile| format!("seccomp={profile}")),
+            _ => container_config.seccomp.as_ref().map(|profile| format!("seccomp={profile}")),
         },
     ];
-    let sysctls = blueprint.sysctls.iter().map(|it| (it.name.clone(), it.value.clone()));
-    let (binds, mounts) = mounts(&blueprint.binds, engine)?;
-    let modules = security_modules::options(blueprint, engine)?;
+    let sysctls = container_config.sysctls.iter().map(|it| (it.name.clone(), it.value.clone()));
+    let (binds, mounts) = mounts(&container_config.binds, engine)?;
+    let modules = security_modules::options(container_config, engine)?;
     let open_files = |limit| ResourcesUlimits {
         name: Some("nofile".to_owned()),
         soft: Some(limit),
@@ -118,7 +121,7 @@ fn host_config(blueprint: &ContainerConfig, engine: &EngineInfo) -> EngineResult
     };
     Ok(HostConfig {
         ulimits: engine.open_files.map(|limit| vec![open_files(limit)]),
-        cgroup_parent: blueprint.cgroup_parent.clone(),
+        cgroup_parent: container_config.cgroup_parent.clone(),
         memory: resources.memory_bytes,
         // No swap in addition to the memory limit.
         memory_swap: resources.memory_bytes,
@@ -129,17 +132,17 @@ fn host_config(blueprint: &ContainerConfig, engine: &EngineInfo) -> EngineResult
         oom_score_adj: resources.oom_score,
         // Podman has a limit by default.
         pids_limit: resources.pids.or((engine.is_podman && engine.enforced.pids).then_some(-1)),
-        network_mode: Some(blueprint.network.clone()),
-        pid_mode: blueprint.processes.clone(),
-        ipc_mode: blueprint.ipc.clone(),
+        network_mode: Some(container_config.network.clone()),
+        pid_mode: container_config.processes.clone(),
+        ipc_mode: container_config.ipc.clone(),
         sysctls: Some(sysctls.collect()),
-        init: Some(blueprint.init),
+        init: Some(container_config.init),
         log_config: Some(log),
         restart_policy: Some(RestartPolicy { name: never, maximum_retry_count: None }),
         auto_remove: Some(false),
         binds: Some(binds),
         mounts: Some(mounts),
-        devices: Some(blueprint.devices.iter().map(device).collect()),
+        devices: Some(container_config.devices.iter().map(device).collect()),
         privileged: Some(security.privileged),
         readonly_rootfs: Some(security.read_only_root),
         group_add: Some(security.groups.iter().map(ToString::to_string).collect()),
@@ -354,8 +357,8 @@ mod tests {
         let rights = |security: Security| {
             let (mut spec, options) = (spec("web"), DockerOptions::new("node-1", "/tmp"));
             spec.security = security;
-            let blueprint = crate::blueprint::of(&spec, &options).unwrap();
-            let body = body(&blueprint, &EngineInfo::default()).unwrap();
+            let container_config = crate::container_config::of(&spec, &options).unwrap();
+            let body = body(&container_config, &EngineInfo::default()).unwrap();
             let host = body.host_config.unwrap();
             (body.user, host.privileged, host.cap_add.unwrap_or_default())
         };

@@ -252,7 +252,7 @@ pub(crate) trait Engine: Send + Sync + fmt::Debug + 'static {
     /// Removes an image.
     async fn remove_image(&self, image: &str) -> EngineResult<()>;
     /// Creates a container.
-    async fn create(&self, name: &str, blueprint: &ContainerConfig) -> EngineResult<()>;
+    async fn create(&self, name: &str, container_config: &ContainerConfig) -> EngineResult<()>;
     /// Starts a container. A running one stays as it is, and one that has exited starts again.
     async fn start(&self, name: &str) -> EngineResult<()>;
     /// Changes the CPU and the memory that a container may use. What is `None` stays as it is.

@@ -4,7 +4,7 @@ use super::fake::Injection;
 use super::support::{Node, spec};
 use crate::engine::{Container, EngineError};
 use crate::options::DockerOptions;
-use crate::{blueprint, names};
+use crate::{container_config, names};
 use quorate_executor::{Error, Executor, Login, Observed, Pull, PullPolicy};
 
 fn login(registry: &str, user: &str) -> Login {
@@ -42,10 +42,10 @@ async fn a_request_that_is_carried_out_twice_makes_one_container() {
 async fn a_name_that_is_taken_by_the_task_itself_is_as_good_as_created() {
     let node = Node::new().await;
     let options = DockerOptions::new("node-1", "/");
-    let blueprint = blueprint::of(&node.spec, &options).unwrap();
+    let container_config = container_config::of(&node.spec, &options).unwrap();
     // An earlier call was abandoned but is still in progress: the name is taken, the container not
     // yet visible.
-    node.engine.world().reserved.insert(node.name.clone(), (4, blueprint));
+    node.engine.world().reserved.insert(node.name.clone(), (4, container_config));
     node.executor.create_task(&node.spec).await.unwrap();
     assert_eq!(node.observe().await, Observed::Created);
 }
@@ -100,14 +100,13 @@ async fn policies_say_when_an_image_is_pulled() {
         (PullPolicy::Never, true, 0),
         (PullPolicy::Never, false, 0),
     ] {
-        let node = Node::with(|options| options.pull = policy).await;
+        let node = Node::new().await;
         node.engine.world().registry.insert("other:1".to_owned());
         if had {
             node.engine.world().images.insert("other:1".to_owned());
         }
-        #[expect(deprecated, reason = "it uses the executor's own policy")]
-        let prepared = node.executor.prepare("other:1").await;
-        assert_eq!(prepared.is_ok(), had || policy != PullPolicy::Never, "{policy:?} {had}");
+        let pulled = node.executor.pull("other:1", &Pull { policy, logins: Vec::new() }).await;
+        assert_eq!(pulled.is_ok(), had || policy != PullPolicy::Never, "{policy:?} {had}");
         assert_eq!(node.engine.count("pull"), pulls, "{policy:?} {had}");
     }
 }

@@ -166,19 +166,19 @@ impl EngineState {
         self.listeners.retain(|listener| listener.unbounded_send(Ok(happening.clone())).is_ok());
     }
 
-    fn create(&mut self, name: &str, blueprint: &ContainerConfig) -> EngineResult<()> {
-        if !self.images.contains(&blueprint.image) {
-            return Err(EngineError::Missing(format!("no such image: {}", blueprint.image)));
+    fn create(&mut self, name: &str, container_config: &ContainerConfig) -> EngineResult<()> {
+        if !self.images.contains(&container_config.image) {
+            return Err(EngineError::Missing(format!("no such image: {}", container_config.image)));
         }
         if self.containers.contains_key(name) || self.reserved.contains_key(name) {
             return Err(EngineError::Conflict(format!("the name {name} is in use")));
         }
-        self.blueprints.insert(name.to_owned(), blueprint.clone());
+        self.blueprints.insert(name.to_owned(), container_config.clone());
         let container = Container {
             id: format!("id-of-{name}"),
-            labels: blueprint.labels.clone(),
-            stop_signal: blueprint.stop_signal.map(|signal| signal.to_string()),
-            shares_ipc: blueprint.ipc.as_deref() == Some(SHAREABLE),
+            labels: container_config.labels.clone(),
+            stop_signal: container_config.stop_signal.map(|signal| signal.to_string()),
+            shares_ipc: container_config.ipc.as_deref() == Some(SHAREABLE),
             created_ms: 50,
             ..Container::default()
         };
@@ -206,10 +206,10 @@ impl EngineState {
     }
 
     fn reveal(&mut self, name: &str) {
-        if let Some((looks, blueprint)) = self.reserved.remove(name) {
+        if let Some((looks, container_config)) = self.reserved.remove(name) {
             match looks.checked_sub(1) {
-                Some(left) => drop(self.reserved.insert(name.to_owned(), (left, blueprint))),
-                None => self.create(name, &blueprint).unwrap(),
+                Some(left) => drop(self.reserved.insert(name.to_owned(), (left, container_config))),
+                None => self.create(name, &container_config).unwrap(),
             }
         }
     }
@@ -266,8 +266,8 @@ impl Engine for FakeEngine {
         self.act("remove_image", image, |world| Ok(world.images.remove(image))).await.map(drop)
     }
 
-    async fn create(&self, name: &str, blueprint: &ContainerConfig) -> EngineResult<()> {
-        self.act("create", name, |world| world.create(name, blueprint)).await
+    async fn create(&self, name: &str, container_config: &ContainerConfig) -> EngineResult<()> {
+        self.act("create", name, |world| world.create(name, container_config)).await
     }
 
     async fn start(&self, name: &str) -> EngineResult<()> {

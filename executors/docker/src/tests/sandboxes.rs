@@ -3,7 +3,7 @@
 use super::fake::Injection;
 use super::support::Node;
 use crate::engine::{EngineError, Phase};
-use crate::{blueprint, names};
+use crate::{container_config, names};
 use quorate_executor::{Executor, NamespaceMode};
 
 #[tokio::test]
@@ -41,7 +41,7 @@ async fn tasks_share_the_sandboxs_network_and_host_name() {
     let mut node = Node::new().await;
     (node.spec.sandbox, node.spec.host_name) = (true, Some("web-0".to_owned()));
     let options = crate::DockerOptions::new("node-1", "/tmp");
-    let joined = blueprint::of(&node.spec, &options).unwrap();
+    let joined = container_config::of(&node.spec, &options).unwrap();
     assert_eq!(joined.network, format!("container:{}", names::sandbox(&node.spec.id.pod)));
     assert_eq!(joined.host_name.as_deref(), Some("web-0"));
 }

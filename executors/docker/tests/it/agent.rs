@@ -49,7 +49,7 @@ impl Machine {
         let executor = DockerExecutor::connect(self.bench.options.clone(), seams).await.unwrap();
         let dir = self.dir.path().join("agent");
         let options = AgentOptions::new(NODE, dir).executor(executor as SharedExecutor);
-        Agent::builder(self.objects.clone(), self.cache.clone(), options).start().await.unwrap()
+        Agent::start(self.objects.clone(), self.cache.clone(), options).await.unwrap()
     }
 
     /// Creates a pod whose probe reads a file of a ConfigMap, mounted below itself, before its other steps.

@@ -48,13 +48,13 @@ pub(super) struct Index {
 
 /// The directory in which a tree is built, and its limits.
 #[derive(Clone, Copy)]
-pub(super) struct Site<'a> {
+pub(super) struct Destination<'a> {
     pub(super) root: &'a Path,
     pub(super) limit: u64,
     pub(super) make_room: &'a dyn Fn(u64),
 }
 
-impl<'a> Site<'a> {
+impl<'a> Destination<'a> {
     pub(super) fn writer(self) -> io::Result<TreeWriter<'a>> {
         std::fs::create_dir(self.root)?;
         TreeWriter::new(self.root, self.limit, self.make_room)
@@ -92,19 +92,19 @@ impl Layout {
     pub(super) fn build(
         self,
         parts: &[Part],
-        site: Site<'_>,
+        destination: Destination<'_>,
         platform: &Platform,
     ) -> Result<Index, Failure> {
-        let mut tree = site.writer().map_err(Failure::io("unpacking it"))?;
+        let mut tree = destination.writer().map_err(Failure::io("unpacking it"))?;
         let written = match &self {
             Self::Plain => parts.iter().try_for_each(|part| part.write(&mut tree)),
             Self::Container(_) | Self::Layers => {
                 parts.iter().try_for_each(|part| tree.layer(&part.path))
             }
-            Self::Spin(application) => application.write(parts, &mut tree, site),
+            Self::Spin(application) => application.write(parts, &mut tree, destination),
         };
         written.map_err(|error| tree.failure(error))?;
-        let entries = walk(site.root).map_err(|error| tree.failure(error))?;
+        let entries = walk(destination.root).map_err(|error| tree.failure(error))?;
         let files: Vec<_> =
             entries.into_iter().filter(|(_, kind)| kind.is_file()).map(|(path, _)| path).collect();
         let mut index = Index::default();
@@ -114,8 +114,8 @@ impl Layout {
         let assets = index.defaults.assets.clone();
         index.programs = match self {
             Self::Plain => {
-                let found =
-                    runnable(site.root, files, platform).map_err(|error| tree.failure(error))?;
+                let found = runnable(destination.root, files, platform)
+                    .map_err(|error| tree.failure(error))?;
                 found
                     .into_iter()
                     .map(|path| Program { assets: assets.clone(), ..Program::at(path) })
@@ -124,7 +124,7 @@ impl Layout {
             Self::Container(entry) => {
                 index.defaults.env.clone_from(&entry.env);
                 let entry = Program { assets, ..entry };
-                let found = entry_points(entry, site.root, files, &mut tree);
+                let found = entry_points(entry, destination.root, files, &mut tree);
                 found.map_err(|error| tree.failure(error))?.unwrap_or_else(|fault| {
                     index.fault = Some(fault);
                     Vec::new()

@@ -3,7 +3,7 @@
 //!
 //! In the tree, the component number N has `N/module.wasm` and `N/files/`.
 
-use super::layout::Site;
+use super::layout::Destination;
 use super::{Format, Layout, Part, Program, walk};
 use crate::blobs::digest_up_to;
 use crate::layers::documents::{parse, unfit};
@@ -100,22 +100,22 @@ impl Application {
         &self,
         parts: &[Part],
         tree: &mut TreeWriter<'_>,
-        site: Site<'_>,
+        destination: Destination<'_>,
     ) -> io::Result<()> {
         let mut missing = self.write_inline(tree)?;
         let mut place = |digest: Digest, source: &Path| {
             let paths = missing.remove(&digest.to_string()).unwrap_or_default();
             paths.iter().try_for_each(|path| tree.file(path, 0o644, File::open(source)?))
         };
-        let bundle = site.root.with_file_name("bundle");
+        let bundle = destination.root.with_file_name("bundle");
         // A sparse file takes no room, but reading it takes time.
-        let mut unread = site.limit.min(MAX_BUNDLED_BYTES);
+        let mut unread = destination.limit.min(MAX_BUNDLED_BYTES);
         for part in parts {
             place(part.digest, &part.path)?;
             if part.format != Format::Tar {
                 continue;
             }
-            Site { root: &bundle, ..site }.writer()?.tar(&part.path)?;
+            Destination { root: &bundle, ..destination }.writer()?.tar(&part.path)?;
             for (path, _) in walk(&bundle)?.iter().filter(|(_, kind)| kind.is_file()) {
                 let file = bundle.join(path);
                 place(digest_up_to(&file, unread)?, &file)?;

@@ -139,8 +139,11 @@ fn parse(file: &Path) -> Result<Manifest, String> {
     if file.metadata().map_err(unreadable)?.len() > MAX_MANIFEST_BYTES {
         return Err(format!("has more than {MAX_MANIFEST_BYTES} bytes"));
     }
-    let text = String::from_utf8(fs::read(file).map_err(unreadable)?);
-    let text = text.map_err(|_| "is not UTF-8".to_owned())?;
+    let bytes = fs::read(file).map_err(unreadable)?;
+    let (text, _, had_errors) = encoding_rs::UTF_8.decode(&bytes);
+    if had_errors {
+        return Err("is not UTF-8".to_owned());
+    }
     from_toml(&text)
 }
 

@@ -4,8 +4,8 @@
 //! without one is unfinished, and is replaced.
 
 use super::Files;
-use super::layout::{Index, Layout, Part, Site};
-use crate::keep::ContentCache;
+use super::layout::{Destination, Index, Layout, Part};
+use crate::content_cache::ContentCache;
 use crate::layers::blocking;
 use crate::locks::Locks;
 use crate::{Digest, Failure, ImageOptions, Platform, mark_used};
@@ -94,8 +94,9 @@ impl Trees {
             .map_err(Failure::io("unpacking it"))?;
         let needed: Vec<Digest> = parts.iter().map(|part| part.digest).collect();
         let make_room = |bytes| self.make_room(bytes, &needed);
-        let site = Site { root: &dir.join(FILES), limit: self.limit, make_room: &make_room };
-        let index = layout.build(parts, site, &self.platform)?;
+        let destination =
+            Destination { root: &dir.join(FILES), limit: self.limit, make_room: &make_room };
+        let index = layout.build(parts, destination, &self.platform)?;
         finish(dir, &index).map_err(Failure::io("storing it"))?;
         Ok(index)
     }

@@ -1,7 +1,7 @@
 //! Remembers the manifest that each tag had when it was last pulled: `tags/<digest of the name>` holds its digest.
 
 use crate::Digest;
-use crate::keep::ContentCache;
+use crate::content_cache::ContentCache;
 use crate::layers::Name;
 use quorate_seams::disk::{Disk, OsDisk, replace};
 use std::path::{Path, PathBuf};

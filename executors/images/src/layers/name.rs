@@ -2,7 +2,7 @@
 
 use crate::reference::remote;
 use crate::{Digest, Failure, Remote};
-use quorate_executor::is_plain_name;
+use quorate_executor::{ImageName, is_plain_name};
 use std::fmt;
 
 /// A name with Docker's defaults filled in.
@@ -15,7 +15,7 @@ pub(crate) struct Name {
 
 impl Name {
     pub(crate) fn parse(text: &str) -> Result<Self, Failure> {
-        Self::read(text, |first| first.contains(['.', ':']) || first == "localhost")
+        Self::checked(text, &ImageName::split(text))
     }
 
     /// Parses a name whose first part is its registry, even if that has no dot.
@@ -23,25 +23,18 @@ impl Name {
         if !text.contains('/') {
             return Err(Failure::Form("has no repository".to_owned()));
         }
-        Self::read(text, |_| true)
+        Self::checked(text, &ImageName::split_with_registry(text))
     }
 
-    fn read(text: &str, is_host: fn(&str) -> bool) -> Result<Self, Failure> {
-        let (named, digest) = text.split_once('@').map_or((text, None), |(a, b)| (a, Some(b)));
-        let tagged = named.rsplit_once(':').filter(|(_, tag)| !tag.contains('/'));
-        let (place, tag) = tagged.unwrap_or((named, "latest"));
+    fn checked(text: &str, name: &ImageName<'_>) -> Result<Self, Failure> {
+        let tag = name.tag.unwrap_or(ImageName::DEFAULT_TAG);
         if text.contains("://") || !is_plain_name(tag, 128) {
             return Err(Failure::Form("must be [host/]name[:tag][@sha256:<digest>]".to_owned()));
         }
-        let (host, path) = match place.split_once('/') {
-            Some(("index.docker.io", path)) => ("docker.io", path),
-            Some((host, path)) if is_host(host) => (host, path),
-            _ => ("docker.io", place),
-        };
-        let library = if host == "docker.io" && !path.contains('/') { "library/" } else { "" };
-        let tag = digest.is_none().then(|| tag.to_owned());
-        let digest = digest.map_or_else(|| Digest::of(b"").to_string(), str::to_owned);
-        Ok(Self { remote: remote(&format!("{host}/{library}{path}@{digest}"))?, tag })
+        let tag = name.digest.is_none().then(|| tag.to_owned());
+        let digest = name.digest.map_or_else(|| Digest::of(b"").to_string(), str::to_owned);
+        let remote = remote(&format!("{}/{}@{digest}", name.registry, name.repository))?;
+        Ok(Self { remote, tag })
     }
 }
 

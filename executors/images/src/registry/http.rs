@@ -340,7 +340,7 @@ mod tests {
         let made = rcgen::generate_simple_self_signed([host.to_owned()]).unwrap();
         std::fs::write(pem, made.cert.pem()).unwrap();
         let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
-        let provider = quorate_tls::provider();
+        let provider = quorate_tls::provider().unwrap();
         let config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()

@@ -6,7 +6,6 @@ use crate::os::seqpacket;
 use crate::protocol::convert::unsupported;
 use crate::protocol::launch::Launch;
 use crate::protocol::records::lost;
-use crate::protocol::wire::job_version;
 use crate::shared::Shared;
 use crate::shim::{KILL, Report, SIGNAL, TERMINATE};
 use bytes::Bytes;
@@ -37,19 +36,17 @@ pub(crate) async fn run(
     let clock = &shared.seams.clock;
     // This is read early, in case the caller is paused before it learns of the start.
     let started_ms = clock.wall().as_millis();
-    shim.submit(shared, job_version(launch), theirs).await?;
+    shim.submit(shared, theirs).await?;
     let first = next_report(&reaper).await;
     if let Some(Report::Failed(reason)) = first {
         next_report(&reaper).await;
         return Err(Error::Start { task: launch.id.clone(), command: launch.program(), reason });
     }
-    let has_signals = !matches!(first, Some(Report::Started { signals: false, .. }));
     let (orders, mut ordered) = mpsc::unbounded();
     let task = launch.id.clone();
     // The channel is closed if the job has ended.
-    let control = move |control| {
-        ready(order(&task, control, has_signals).map(|it| drop(orders.unbounded_send(it))))
-    };
+    let control =
+        move |control| ready(order(&task, control).map(|it| drop(orders.unbounded_send(it))));
     let (mut exit, exited) = oneshot::channel();
     drop(reply.send(streams.into_session(exited).with_control(control)));
     // Orders fail if the reaper has ended meanwhile.
@@ -73,11 +70,11 @@ pub(crate) async fn run(
 }
 
 /// The order to the reaper for a request of the caller.
-fn order(task: &TaskId, control: JobControl, has_signals: bool) -> Result<u8, Error> {
+fn order(task: &TaskId, control: JobControl) -> Result<u8, Error> {
     match control {
         JobControl::Stop { .. } => Ok(TERMINATE),
-        JobControl::Signal(signal) if has_signals => Ok(SIGNAL | task.check_signal(signal)?),
-        _ => Err(unsupported("signals with a shim of an earlier release; replace it".to_owned())),
+        JobControl::Signal(signal) => Ok(SIGNAL | task.check_signal(signal)?),
+        _ => Err(unsupported(format!("{control:?} for a job"))),
     }
 }
 

@@ -3,6 +3,7 @@
 use super::pod::blocking;
 use crate::os::{scm_rights, seqpacket};
 use crate::protocol::convert::unreachable;
+use crate::protocol::wire::JOB_VERSION;
 use crate::shared::Shared;
 use crate::shim::{CGROUP_VARIABLE, JOBS, MARKER};
 use quorate_executor::Error;
@@ -24,7 +25,6 @@ impl JobShim {
     pub(super) async fn submit(
         &self,
         shared: &Arc<Shared>,
-        version: u8,
         descriptors: [OwnedFd; 5],
     ) -> Result<(), Error> {
         let mut known = self.0.lock().await;
@@ -39,7 +39,7 @@ impl JobShim {
                 }
             };
             let sent =
-                scm_rights::send(&socket, &[version], &descriptors.each_ref().map(AsFd::as_fd));
+                scm_rights::send(&socket, &[JOB_VERSION], &descriptors.each_ref().map(AsFd::as_fd));
             match sent {
                 Ok(_) => return Ok(()),
                 Err(Errno::PIPE | Errno::CONNRESET) if !is_new => *known = None,

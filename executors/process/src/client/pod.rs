@@ -12,7 +12,9 @@ use crate::os::scm_rights;
 use crate::protocol::convert::{idle, unexpected, unreachable, unsupported};
 use crate::protocol::launch::Launch;
 use crate::protocol::records::Records;
-use crate::protocol::wire::{Inbox, Op, Refusal, Reply, Request, State, announced, decode, encode};
+use crate::protocol::wire::{
+    Op, ReceiveBuffer, Refusal, Reply, Request, State, announced, decode, encode,
+};
 use crate::shared::Shared;
 use quorate_executor::{Error, ExecConfig, Found, Observed, Started, Stop, TaskId};
 use quorate_seams::{Monotonic, SystemClock, spawn_blocking, timeout};
@@ -215,17 +217,17 @@ impl Pod {
     /// Sends a request whose response may include a descriptor.
     async fn receive(&self, op: Op) -> Result<(Reply, Attached), CallError> {
         let stream = self.send(op, &[]).await?;
-        let (mut inbox, mut input, mut buffer) = (Inbox::default(), None, [0; 4096]);
+        let (mut incoming, mut input, mut buffer) = (ReceiveBuffer::default(), None, [0; 4096]);
         loop {
             let receive = || Ok(scm_rights::receive(&stream, &mut buffer)?);
             let received = stream.async_io(Interest::READABLE, receive).await;
             let (length, descriptors) = received.map_err(broken)?;
-            inbox.push(&buffer[..length]);
+            incoming.push(&buffer[..length]);
             input = descriptors.into_iter().next().or(input);
-            match inbox.take().map_err(broken)? {
+            match incoming.take().map_err(broken)? {
                 Some(reply) => {
                     let reply = decode(&reply).map_err(broken)?;
-                    return Ok((reply, Attached { stream, inbox, input }));
+                    return Ok((reply, Attached { stream, incoming, input }));
                 }
                 None if length == 0 => return Err(broken(io::ErrorKind::UnexpectedEof.into())),
                 None => {}

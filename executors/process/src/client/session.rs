@@ -9,7 +9,7 @@ use super::pod::Pod;
 use crate::os::{seqpacket, terminal};
 use crate::protocol::convert::unreachable;
 use crate::protocol::exec_request::ExecStatus;
-use crate::protocol::wire::{Inbox, Reply, decode};
+use crate::protocol::wire::{ReceiveBuffer, Reply, decode};
 use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::future::BoxFuture;
@@ -285,31 +285,34 @@ fn said(stream: usize, bytes: Bytes) -> ExecEvent {
 #[derive(Debug)]
 pub(crate) struct Attached {
     pub(crate) stream: UnixStream,
-    pub(crate) inbox: Inbox,
+    pub(crate) incoming: ReceiveBuffer,
     /// The descriptor of the task's input, or of its terminal.
     pub(crate) input: Option<OwnedFd>,
 }
 
 /// Attaches to a task's main process.
 pub(crate) async fn attach(pod: &Pod, task: &TaskId, stdin: bool) -> Result<ExecSession, Error> {
-    let Attached { stream, inbox, input: end } = pod.attach(task, stdin).await?;
+    let Attached { stream, incoming, input: end } = pod.attach(task, stdin).await?;
     let failed = |error| Error::io(format!("attaching to {task}"), error);
     let end = end.map(End::new).transpose().map_err(failed)?;
     let terminal = end.clone().filter(|end| rustix::termios::isatty(end.0.get_ref()));
     let (input, writing) = input(end.filter(|_| stdin));
     let reported =
-        try_unfold((stream, inbox, writing), |(mut stream, mut inbox, writing)| async move {
-            let event = next_output(&mut stream, &mut inbox).await.map_err(lost)?;
-            Ok(event.map(|event| (event, (stream, inbox, writing))))
+        try_unfold((stream, incoming, writing), |(mut stream, mut incoming, writing)| async move {
+            let event = next_output(&mut stream, &mut incoming).await.map_err(lost)?;
+            Ok(event.map(|event| (event, (stream, incoming, writing))))
         });
     Ok(ExecSession { input, resize: resize(terminal), events: reported.boxed() })
 }
 
 /// The next chunk of output; `None` when the task has ended.
-async fn next_output(stream: &mut UnixStream, inbox: &mut Inbox) -> io::Result<Option<ExecEvent>> {
+async fn next_output(
+    stream: &mut UnixStream,
+    incoming: &mut ReceiveBuffer,
+) -> io::Result<Option<ExecEvent>> {
     let mut buffer = vec![0; READ_BYTES];
     loop {
-        if let Some(body) = inbox.take()? {
+        if let Some(body) = incoming.take()? {
             return Ok(match decode(&body)? {
                 Reply::Output { stderr, bytes } => Some(said(usize::from(stderr), bytes.into())),
                 _ => None,
@@ -317,7 +320,7 @@ async fn next_output(stream: &mut UnixStream, inbox: &mut Inbox) -> io::Result<O
         }
         match stream.read(&mut buffer).await? {
             0 => return Err(io::ErrorKind::UnexpectedEof.into()),
-            length => inbox.push(&buffer[..length]),
+            length => incoming.push(&buffer[..length]),
         }
     }
 }

@@ -14,7 +14,7 @@ pub(crate) const PROGRAM: &str = "/proc/self/exe";
 
 /// Why the running program cannot be its own shim.
 #[derive(Debug, Error)]
-pub(crate) enum Obstacle {
+pub(crate) enum SelfExecError {
     #[error("Quorate is not part of its executable {0}, but loaded by it, as a shared library is")]
     Loaded(String),
     #[error("its executable has file capabilities, which a shim would lend to every user")]
@@ -26,7 +26,7 @@ pub(crate) enum Obstacle {
 }
 
 /// Fails if something keeps the running program from being its own shim.
-pub(crate) fn check() -> Result<(), Obstacle> {
+pub(crate) fn check() -> Result<(), SelfExecError> {
     static EXAMINED: AtomicBool = AtomicBool::new(false);
     if !was_called_in_time() && !EXAMINED.load(Ordering::Relaxed) {
         examine()?;
@@ -35,17 +35,17 @@ pub(crate) fn check() -> Result<(), Obstacle> {
     Ok(())
 }
 
-fn examine() -> Result<(), Obstacle> {
+fn examine() -> Result<(), SelfExecError> {
     if has_markers() {
-        return Err(Obstacle::FailedShim);
+        return Err(SelfExecError::FailedShim);
     }
     let program = fs::read_link(PROGRAM)?.to_string_lossy().into_owned();
     let maps = fs::read("/proc/self/maps")?;
     if !is_mapped_from(&String::from_utf8_lossy(&maps), constructor_address(), &program) {
-        return Err(Obstacle::Loaded(program));
+        return Err(SelfExecError::Loaded(program));
     }
     let capabilities = rustix::fs::getxattr(PROGRAM, "security.capability", &mut [0; 64]);
-    if capabilities.is_ok() { Err(Obstacle::Capabilities) } else { Ok(()) }
+    if capabilities.is_ok() { Err(SelfExecError::Capabilities) } else { Ok(()) }
 }
 
 /// Whether the memory at an address comes from a file, according to the text of `/proc/PID/maps`.

@@ -18,13 +18,8 @@ use std::time::Duration;
 /// [`Op::LeftProcesses`] and attaching before the start, version 9 signals and tasks without a network.
 pub(crate) const VERSION: u32 = 9;
 
-/// Version of the requests to the shim for jobs. Version 2 has added jobs without a network.
+/// Version of the requests to the shim for jobs. A shim refuses a later version than its own.
 pub(crate) const JOB_VERSION: u8 = 2;
-
-/// The oldest version that supports a job, so that shims of earlier releases accept it.
-pub(crate) fn job_version(launch: &Launch) -> u8 {
-    if launch.no_network { 2 } else { 1 }
-}
 
 /// Maximum length of a frame in bytes. The kernel accepts at most 6 MiB of arguments and
 /// environment.
@@ -207,9 +202,9 @@ pub(crate) fn decode<T: DeserializeOwned>(body: &[u8]) -> io::Result<T> {
 
 /// Received bytes that do not form a complete frame yet.
 #[derive(Debug, Default)]
-pub(crate) struct Inbox(Vec<u8>);
+pub(crate) struct ReceiveBuffer(Vec<u8>);
 
-impl Inbox {
+impl ReceiveBuffer {
     /// Adds received bytes.
     pub(crate) fn push(&mut self, bytes: &[u8]) {
         self.0.extend_from_slice(bytes);
@@ -245,11 +240,11 @@ mod tests {
             .iter()
             .flat_map(|r| encode(r).unwrap())
             .collect();
-        let mut inbox = Inbox::default();
+        let mut incoming = ReceiveBuffer::default();
         let mut got = Vec::new();
         for byte in frames {
-            inbox.push(&[byte]);
-            while let Some(body) = inbox.take().unwrap() {
+            incoming.push(&[byte]);
+            while let Some(body) = incoming.take().unwrap() {
                 got.push(decode::<Reply>(&body).unwrap());
             }
         }
@@ -265,8 +260,8 @@ mod tests {
 
     #[test]
     fn an_announced_length_over_the_limit_is_an_error() {
-        let mut inbox = Inbox::default();
-        inbox.push(&u32::MAX.to_be_bytes());
-        assert!(inbox.take().is_err());
+        let mut incoming = ReceiveBuffer::default();
+        incoming.push(&u32::MAX.to_be_bytes());
+        assert!(incoming.take().is_err());
     }
 }

@@ -2,7 +2,7 @@
 
 use super::setup::log_error;
 use crate::os::scm_rights;
-use crate::protocol::wire::{Inbox, Reply, Request, decode, encode};
+use crate::protocol::wire::{ReceiveBuffer, Reply, Request, decode, encode};
 use quorate_seams::Monotonic;
 use rustix::io::Errno;
 use rustix::net::{SendFlags, SocketFlags, accept_with, send};
@@ -36,7 +36,7 @@ pub(super) struct Conns {
 #[derive(Debug)]
 struct Conn {
     socket: OwnedFd,
-    inbox: Inbox,
+    incoming: ReceiveBuffer,
     outbox: Vec<u8>,
     subscribed: bool,
     /// Output waits for it however long that takes.
@@ -64,7 +64,7 @@ impl Conns {
         if peer.is_ok_and(|peer| peer.uid == rustix::process::geteuid()) {
             let conn = Conn {
                 socket,
-                inbox: Inbox::default(),
+                incoming: ReceiveBuffer::default(),
                 outbox: Vec::new(),
                 subscribed: false,
                 lossless: false,
@@ -88,7 +88,7 @@ impl Conns {
         let gone = conn.fill();
         let mut requests = Vec::new();
         let broken = loop {
-            match conn.inbox.take() {
+            match conn.incoming.take() {
                 Ok(Some(body)) => requests.push(decode(&body)),
                 Ok(None) => break false,
                 Err(_) => break true,
@@ -210,7 +210,7 @@ impl Conn {
             match scm_rights::receive(&self.socket, &mut buffer) {
                 Ok((0, _)) => return true,
                 Ok((length, descriptors)) => {
-                    self.inbox.push(&buffer[..length]);
+                    self.incoming.push(&buffer[..length]);
                     self.descriptors.extend(descriptors);
                     self.descriptors.truncate(scm_rights::MAX_DESCRIPTORS);
                 }

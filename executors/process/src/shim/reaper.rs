@@ -55,7 +55,7 @@ pub(crate) enum Report {
     /// The program is running.
     Started {
         pid: i32,
-        /// Whether this reaper knows [`SIGNAL`]. One of an earlier release would kill the task.
+        /// Always true. An agent of release 0.5 sends no [`SIGNAL`] to a job without it.
         #[serde(default)]
         signals: bool,
     },

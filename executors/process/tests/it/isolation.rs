@@ -64,7 +64,7 @@ pub(crate) async fn idle(node: &Node) -> TaskConfig {
 
 /// The output of a script in a running task.
 pub(crate) async fn inside(node: &Node, spec: &TaskConfig, script: &str) -> String {
-    rest(&mut node.executor.exec_task(&spec.id, &shell(script).config()).await.unwrap()).await.0
+    rest(&mut node.executor.exec_task(&spec.id, &shell(script)).await.unwrap()).await.0
 }
 
 /// Tasks of the same user: one that runs `script`, another of its pod, and one of another pod.

@@ -11,7 +11,6 @@ mod identity;
 mod images;
 mod isolation;
 mod jobs;
-mod legacy;
 mod lifecycle;
 mod mount_points;
 mod output;

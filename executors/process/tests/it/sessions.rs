@@ -6,13 +6,13 @@ use bytes::Bytes;
 use futures::sink::SinkExt;
 use futures::stream::StreamExt;
 use quorate_executor::{
-    Console, Error, ExecEvent, ExecSession, ExecSpec, Executor, TaskConfig, TerminalSize,
+    Console, Error, ExecConfig, ExecEvent, ExecSession, Executor, TaskConfig, TerminalSize,
 };
 use quorate_test_support::eventually;
 
-pub(crate) fn shell(script: &str) -> ExecSpec {
+pub(crate) fn shell(script: &str) -> ExecConfig {
     let command = ["sh", "-c", script].map(str::to_owned).to_vec();
-    ExecSpec { command, ..ExecSpec::default() }
+    ExecConfig { command, ..ExecConfig::default() }
 }
 
 async fn say(session: &mut ExecSession, text: &str) {
@@ -65,8 +65,8 @@ async fn sleeping() -> (Node, TaskConfig) {
 #[tokio::test]
 async fn a_terminal_controls_its_command_and_has_a_size() {
     let (node, spec) = sleeping().await;
-    let exec = ExecSpec { tty: true, stdin: true, ..shell("exec sh") };
-    let mut session = node.executor.exec_task(&spec.id, &exec.config()).await.unwrap();
+    let exec = ExecConfig { tty: true, stdin: true, ..shell("exec sh") };
+    let mut session = node.executor.exec_task(&spec.id, &exec).await.unwrap();
     session.resize.send(TerminalSize { columns: 91, rows: 17 }).await.unwrap();
     say(&mut session, "stty size; echo $TERM; tty\n").await;
     let heard = hear(&mut session, "/dev/pts/").await;
@@ -83,11 +83,8 @@ async fn a_terminal_controls_its_command_and_has_a_size() {
 #[tokio::test]
 async fn a_signal_is_reported_as_128_plus_its_number() {
     let (node, spec) = sleeping().await;
-    let mut session = node
-        .executor
-        .exec_task(&spec.id, &shell("echo last; kill -TERM $$").config())
-        .await
-        .unwrap();
+    let mut session =
+        node.executor.exec_task(&spec.id, &shell("echo last; kill -TERM $$")).await.unwrap();
     let (heard, end) = rest(&mut session).await;
     assert!(heard == "last\n" && matches!(end, Some(Ok(143))), "{heard:?} {end:?}");
 }
@@ -97,7 +94,7 @@ async fn background_processes_of_an_exec_end_with_the_task() {
     let (node, spec) = sleeping().await;
     let token = token();
     let script = format!("sh -c 'while :; do sleep 1; done' {token} & echo begun");
-    let mut session = node.executor.exec_task(&spec.id, &shell(&script).config()).await.unwrap();
+    let mut session = node.executor.exec_task(&spec.id, &shell(&script)).await.unwrap();
     let (heard, end) = rest(&mut session).await;
     assert!(heard == "begun\n" && matches!(end, Some(Ok(0))), "{heard:?} {end:?}");
     assert!(!processes(&token).is_empty(), "it goes on although its command has ended");
@@ -111,7 +108,7 @@ async fn a_command_prints_on_after_its_client_has_left() {
     let done = dir.path().join("done");
     // More than a pipe holds.
     let script = format!("seq 50000 && seq 50000 >&2 && touch {}", done.display());
-    drop(node.executor.exec_task(&spec.id, &shell(&script).config()).await.unwrap());
+    drop(node.executor.exec_task(&spec.id, &shell(&script)).await.unwrap());
     eventually("it has printed everything", async || done.exists()).await;
 }
 
@@ -119,8 +116,8 @@ async fn a_command_prints_on_after_its_client_has_left() {
 async fn dropping_a_tty_session_hangs_up_its_command() {
     let (node, spec) = sleeping().await;
     let token = token();
-    let exec = ExecSpec { tty: true, stdin: true, ..shell(&format!("echo up; cat; : {token}")) };
-    let mut session = node.executor.exec_task(&spec.id, &exec.config()).await.unwrap();
+    let exec = ExecConfig { tty: true, stdin: true, ..shell(&format!("echo up; cat; : {token}")) };
+    let mut session = node.executor.exec_task(&spec.id, &exec).await.unwrap();
     hear(&mut session, "up").await;
     drop(session);
     eventually("the command is gone", async || processes(&token).is_empty()).await;
@@ -130,14 +127,13 @@ async fn dropping_a_tty_session_hangs_up_its_command() {
 async fn a_program_that_is_not_there_is_named() {
     let (node, spec) = sleeping().await;
     for program in ["no-such-program", "/no/such/program"] {
-        let exec = ExecSpec { command: vec![program.to_owned()], ..ExecSpec::default() };
-        match node.executor.exec_task(&spec.id, &exec.config()).await {
+        let exec = ExecConfig { command: vec![program.to_owned()], ..ExecConfig::default() };
+        match node.executor.exec_task(&spec.id, &exec).await {
             Err(Error::Start { command, .. }) => assert_eq!(command, program),
             other => panic!("{program}: {other:?}"),
         }
     }
-    let text =
-        node.executor.exec_task(&spec.id, &shell(&"x".repeat(200_000)).config()).await.unwrap_err();
+    let text = node.executor.exec_task(&spec.id, &shell(&"x".repeat(200_000))).await.unwrap_err();
     assert!(text.to_string().contains("put it into a file"), "{text}");
 }
 

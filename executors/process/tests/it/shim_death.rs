@@ -3,7 +3,7 @@
 
 use crate::support::{Node, kill, parent_of, pod, processes, said, shims_below, signal, token};
 use futures::StreamExt;
-use quorate_executor::{ExecSpec, Executor, ExitCause, Observed};
+use quorate_executor::{ExecConfig, Executor, ExitCause, Observed};
 use quorate_test_support::eventually;
 use rustix::process::Signal;
 
@@ -37,8 +37,8 @@ async fn a_killed_shim_loses_running_tasks_keeps_records_and_leaves_no_process()
     assert_eq!(node.executor.observe(&created.id).await, Observed::Created);
     assert_eq!(node.executor.adopt().await.unwrap().len(), 3);
 
-    let command = ExecSpec { command: vec!["true".to_owned()], ..ExecSpec::default() };
-    let refused = node.executor.exec_task(&running.id, &command.config()).await.unwrap_err();
+    let command = ExecConfig { command: vec!["true".to_owned()], ..ExecConfig::default() };
+    let refused = node.executor.exec_task(&running.id, &command).await.unwrap_err();
     assert!(refused.to_string().ends_with("does not run"), "{refused}");
     let refused = node.executor.attach(&running.id, false).await.unwrap_err();
     assert!(refused.to_string().ends_with("does not run"), "{refused}");

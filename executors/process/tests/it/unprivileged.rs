@@ -68,7 +68,7 @@ async fn a_task_with_a_volume(shim: &Path) {
     assert_eq!(lines(&spec), expected.map(|line| format!("stdout F {line}")));
 
     // Additional commands have the same view and the same restrictions.
-    let mut session = node.executor.exec_task(&spec.id, &shell(script).config()).await.unwrap();
+    let mut session = node.executor.exec_task(&spec.id, &shell(script)).await.unwrap();
     let (heard, end) = rest(&mut session).await;
     assert_eq!(heard.lines().collect::<Vec<_>>(), expected);
     assert!(matches!(end, Some(Ok(0))), "{end:?}");

@@ -33,11 +33,11 @@ pub fn follow(
     let unframer = Unframer::new(options.timestamps, options.since_ms);
     let reader = Reader::new(runs.log_path(attempt), unframer);
     let part = Part { reader, left: options.limit_bytes };
-    let follower = Follower { runs, attempt, clock, part, tail: options.tail_lines };
-    try_unfold(follower, Follower::next).boxed()
+    let log = LogTail { runs, attempt, clock, part, tail: options.tail_lines };
+    try_unfold(log, LogTail::next).boxed()
 }
 
-struct Follower {
+struct LogTail {
     runs: Box<dyn Runs>,
     attempt: u32,
     clock: SharedClock,
@@ -46,7 +46,7 @@ struct Follower {
     tail: Option<usize>,
 }
 
-impl Follower {
+impl LogTail {
     async fn next(mut self) -> io::Result<Option<(Bytes, Self)>> {
         while self.part.left > 0 {
             // This has to come before the read: if the run has ended by now, the read gets the

@@ -19,7 +19,6 @@ mod backoff;
 mod decide;
 mod ephemeral;
 mod history;
-mod legacy;
 mod notes;
 mod plan;
 mod requirements;

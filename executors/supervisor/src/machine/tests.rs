@@ -1,4 +1,4 @@
-use super::world::{Happening, WALL_MS, World, exit, plan, record, started};
+use super::world::{Step, WALL_MS, World, exit, plan, record, started};
 use super::*;
 use proptest::prelude::*;
 use quorate_executor::{ExitCause, ExitRecord, Observed, Stop, TaskId};
@@ -21,17 +21,17 @@ fn settled(plan: PodPlan) -> World {
 }
 
 impl World {
-    fn settle_after(&mut self, happening: &Happening) {
-        self.happen(happening).unwrap();
+    fn settle_after(&mut self, step: &Step) {
+        self.happen(step).unwrap();
         self.settle().unwrap();
     }
 
     fn exits(&mut self, container: usize, code: i32) {
-        self.settle_after(&Happening::Exit { container, code });
+        self.settle_after(&Step::Exit { container, code });
     }
 
     fn pass(&mut self, seconds: u64) {
-        self.settle_after(&Happening::Pass(seconds * 1000));
+        self.settle_after(&Step::Pass(seconds * 1000));
     }
 
     fn decide_on(&self, seen: &Observation) -> Decision {
@@ -138,7 +138,7 @@ fn a_sidecar_starts_in_order_always_restarts_and_stops_last() {
     assert!(world.tasks.contains_key(&task("init0", 1)));
     world.exits(2, 0);
     assert!(world.stopping.contains(&task("init0", 1)) && !is_over(&world.plan, &world.history));
-    world.settle_after(&Happening::StopTakes { container: 0 });
+    world.settle_after(&Step::StopTakes { container: 0 });
     assert!(world.tasks.is_empty() && is_over(&world.plan, &world.history));
 }
 
@@ -164,7 +164,7 @@ fn an_ephemeral_container_starts_at_once_runs_once_and_ends_with_the_pod() {
     world.exits(1, 0);
     assert!(is_over(&world.plan, &world.history) && world.stopping.contains(&task("other", 0)));
     assert_eq!(world.history.stops[&task("other", 0)].how, Stop::Graceful { grace: secs(30) });
-    world.settle_after(&Happening::StopTakes { container: 2 });
+    world.settle_after(&Step::StopTakes { container: 2 });
     assert!(world.tasks.is_empty());
 }
 
@@ -177,7 +177,7 @@ fn a_deletion_ends_sidecars_after_the_others_in_reverse_order() {
     for (asked, container, name) in [(1, 2, "main0"), (2, 1, "init1"), (3, 0, "init0")] {
         world.settle().unwrap();
         assert!(world.stopping.contains(&task(name, 0)) && world.stopping.len() == asked);
-        world.happen(&Happening::StopTakes { container }).unwrap();
+        world.happen(&Step::StopTakes { container }).unwrap();
     }
     world.settle().unwrap();
     assert!(world.released);
@@ -200,7 +200,7 @@ fn sidecars_get_the_rest_of_the_grace_period() {
     for (took, container, next, left) in [(7, 2, "init1", 3), (9, 1, "init0", 2)] {
         world.settle().unwrap();
         world.now = world.now + secs(took);
-        world.settle_after(&Happening::StopTakes { container });
+        world.settle_after(&Step::StopTakes { container });
         let asked = world.history.stops[&task(next, 0)].how;
         assert_eq!(asked, Stop::Graceful { grace: secs(left) });
     }
@@ -252,8 +252,8 @@ fn a_rule_restarts_all_containers_in_order_also_if_the_agent_dies() {
         let other = 3 - at;
         assert_eq!(world.tasks.len(), 1, "nothing starts while a container is left");
         assert_eq!(world.history.stops.values().map(|it| it.how).collect::<Vec<_>>(), [Stop::Kill]);
-        world.settle_after(&Happening::DieUnjournalled);
-        world.settle_after(&Happening::StopTakes { container: other });
+        world.settle_after(&Step::DieUnjournalled);
+        world.settle_after(&Step::StopTakes { container: other });
         world.pass(10);
         assert_eq!(Vec::from_iter(world.tasks.keys().cloned()), [task("init0", 1)], "{cause}");
         assert!(!is_done(&world.plan, &world.history));
@@ -269,7 +269,7 @@ fn a_sidecar_that_is_stopped_with_its_pod_restarts_nothing() {
     let mut world = restarting_all_after("init1", RestartPolicy::Always);
     world.exits(2, 0);
     world.exits(3, 0);
-    world.settle_after(&Happening::StopTakes { container: 1 });
+    world.settle_after(&Step::StopTakes { container: 1 });
     world.pass(10);
     assert!(world.tasks.is_empty() && is_over(&world.plan, &world.history));
 }
@@ -283,13 +283,13 @@ fn an_image_change_restarts_the_container_at_once() {
         world.plan.main[0].image = "web:2".to_owned();
         world.settle().unwrap();
         assert!(world.stopping.contains(&task("main0", 0)));
-        world.settle_after(&Happening::StopTakes { container: 0 });
+        world.settle_after(&Step::StopTakes { container: 0 });
         assert_eq!(world.tasks.keys().collect::<Vec<_>>(), [&task("main0", 1)], "{policy:?}");
         assert_eq!(world.history.notes.image("main0"), "web:2");
     }
     let mut world = World::new(plan(RestartPolicy::Always, 0, 1));
     world.plan.main[0].image = "broken".to_owned();
-    world.happen(&Happening::DieCreated).unwrap();
+    world.happen(&Step::DieCreated).unwrap();
     world.plan.main[0].image = "other".to_owned();
     assert_eq!(world.decide().actions, [Action::Remove(task("main0", 0))]);
     world.plan.main[0].image = "broken".to_owned();
@@ -325,7 +325,7 @@ fn after_a_restart_of_the_machine_a_pod_is_initialized_again_and_otherwise_not()
         world.exits(0, 0);
         assert!(world.tasks.contains_key(&task("main0", 0)));
         if reboots {
-            world.happen(&Happening::Reboot).unwrap();
+            world.happen(&Step::Reboot).unwrap();
         } else {
             world.exits(1, 1);
         }
@@ -392,7 +392,7 @@ fn a_run_that_had_to_stop_has_not_succeeded() {
 #[test]
 fn a_run_that_the_executor_lost_counts_as_ended_and_never_runs_again_under_its_name() {
     let mut world = settled(plan(RestartPolicy::Always, 0, 1));
-    world.settle_after(&Happening::Lose { container: 0 });
+    world.settle_after(&Step::Lose { container: 0 });
     let exit = world.history.record.containers["main0"].ended.as_ref().unwrap();
     assert_eq!(exit.cause, ExitCause::ExecutorLost);
     world.pass(1);
@@ -406,9 +406,9 @@ fn a_deletion_stops_with_grace_removes_and_releases() {
     let stop = |name| Action::Stop(task(name, 0), Stop::Graceful { grace: secs(3) });
     assert_eq!(world.decide().actions, [stop("main0"), stop("main1")]);
     world.settle().unwrap();
-    world.settle_after(&Happening::StopTakes { container: 0 });
+    world.settle_after(&Step::StopTakes { container: 0 });
     assert!(!world.released && world.tasks.len() == 1);
-    world.settle_after(&Happening::StopTakes { container: 1 });
+    world.settle_after(&Step::StopTakes { container: 1 });
     assert!(world.released);
 }
 
@@ -468,19 +468,19 @@ fn a_started_run_is_remembered_once() {
     assert_eq!(world.journal.containers["main0"].started, Some(started()));
 }
 
-fn happening() -> impl Strategy<Value = Happening> {
+fn step() -> impl Strategy<Value = Step> {
     let container = 0usize..4;
     prop_oneof![
-        6 => proptest::option::of(0usize..3).prop_map(|dies_before| Happening::Decide { dies_before }),
-        1 => Just(Happening::DieUnjournalled),
-        2 => Just(Happening::DieCreated),
-        3 => (container.clone(), 0i32..2).prop_map(|(container, code)| Happening::Exit { container, code }),
-        2 => container.clone().prop_map(|container| Happening::StopTakes { container }),
-        1 => any::<bool>().prop_map(Happening::Cut),
-        1 => container.prop_map(|container| Happening::Lose { container }),
-        1 => Just(Happening::Reboot),
-        3 => (0u64..20_000).prop_map(Happening::Pass),
-        1 => (0u64..5).prop_map(|grace| Happening::Delete { grace }),
+        6 => proptest::option::of(0usize..3).prop_map(|dies_before| Step::Decide { dies_before }),
+        1 => Just(Step::DieUnjournalled),
+        2 => Just(Step::DieCreated),
+        3 => (container.clone(), 0i32..2).prop_map(|(container, code)| Step::Exit { container, code }),
+        2 => container.clone().prop_map(|container| Step::StopTakes { container }),
+        1 => any::<bool>().prop_map(Step::Cut),
+        1 => container.prop_map(|container| Step::Lose { container }),
+        1 => Just(Step::Reboot),
+        3 => (0u64..20_000).prop_map(Step::Pass),
+        1 => (0u64..5).prop_map(|grace| Step::Delete { grace }),
     ]
 }
 
@@ -502,15 +502,15 @@ proptest! {
         sidecar in any::<bool>(),
         debugged in any::<bool>(),
         main in 1usize..3,
-        happenings in proptest::collection::vec(happening(), 1..60),
+        steps in proptest::collection::vec(step(), 1..60),
     ) {
         let mut world = World::new(plan(policy, init, main));
         world.plan.init.iter_mut().for_each(|container| container.sidecar = sidecar);
         if debugged {
             world.ephemeral = debugger();
         }
-        for happening in &happenings {
-            world.happen(happening).map_err(TestCaseError::fail)?;
+        for step in &steps {
+            world.happen(step).map_err(TestCaseError::fail)?;
         }
         world.cut = false;
         world.settle().map_err(TestCaseError::fail)?;
@@ -518,7 +518,7 @@ proptest! {
         for _ in 0..20 {
             world.settle().map_err(TestCaseError::fail)?;
             for container in 0..4 {
-                world.happen(&Happening::StopTakes { container }).map_err(TestCaseError::fail)?;
+                world.happen(&Step::StopTakes { container }).map_err(TestCaseError::fail)?;
             }
             world.now = world.now + secs(20);
         }

@@ -15,7 +15,7 @@ pub(crate) const WALL_MS: i64 = 1_767_225_600_000;
 
 /// An event of the model.
 #[derive(Clone, Debug)]
-pub(super) enum Happening {
+pub(super) enum Step {
     /// The agent decides, writes the journal and acts. If a number is given, it crashes before that
     /// action.
     Decide { dies_before: Option<usize> },
@@ -133,25 +133,25 @@ impl World {
     }
 
     /// Applies an event. An error names the violated invariant.
-    pub(super) fn happen(&mut self, happening: &Happening) -> Result<(), String> {
-        match happening {
-            Happening::Decide { dies_before } => return self.live(*dies_before),
-            Happening::DieUnjournalled => self.die(),
-            Happening::DieCreated => self.die_created(),
-            Happening::Exit { container, code } => {
+    pub(super) fn happen(&mut self, step: &Step) -> Result<(), String> {
+        match step {
+            Step::Decide { dies_before } => return self.live(*dies_before),
+            Step::DieUnjournalled => self.die(),
+            Step::DieCreated => self.die_created(),
+            Step::Exit { container, code } => {
                 if let Some(task) = self.pick(*container, is_running) {
                     self.tasks.insert(task, Observed::Exited(exit(*code)));
                 }
             }
-            Happening::StopTakes { container } => {
+            Step::StopTakes { container } => {
                 if let Some(task) = self.pick(*container, is_running)
                     && self.stopping.contains(&task)
                 {
                     self.tasks.insert(task, Observed::Exited(exit(143)));
                 }
             }
-            Happening::Cut(cut) => self.cut = *cut,
-            Happening::Lose { container } => {
+            Step::Cut(cut) => self.cut = *cut,
+            Step::Lose { container } => {
                 let known = |task: &TaskId| {
                     let container = self.history.record.containers.get(&task.name);
                     container.is_some_and(|c| c.attempt == task.attempt && c.started.is_some())
@@ -161,7 +161,7 @@ impl World {
                     self.ended.insert(task);
                 }
             }
-            Happening::Reboot => {
+            Step::Reboot => {
                 self.tasks
                     .values_mut()
                     .filter(|it| !matches!(it, Observed::Exited(_)))
@@ -171,8 +171,8 @@ impl World {
                 self.notes.note_boot(&next, &self.journal);
                 self.die();
             }
-            Happening::Pass(ms) => self.now = self.now + Duration::from_millis(*ms),
-            Happening::Delete { grace } => self.deleting = Some(Duration::from_secs(*grace)),
+            Step::Pass(ms) => self.now = self.now + Duration::from_millis(*ms),
+            Step::Delete { grace } => self.deleting = Some(Duration::from_secs(*grace)),
         }
         Ok(())
     }

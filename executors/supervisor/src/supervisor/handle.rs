@@ -2,7 +2,7 @@
 
 use super::directory::{Directory, Extras, Record};
 use super::node::{Backend, Node, Slots};
-use super::slot::{Entry, Orders, Slot, View};
+use super::slot::{Desired, Entry, Slot, View};
 use super::{adopt, output, worker};
 use crate::guard::{Guard, Guarded};
 use crate::journal::{self, FileError, Journal};
@@ -162,7 +162,7 @@ impl Supervisor {
             // Only a worker that has read its journal knows whether the program was stopped.
             let view =
                 if is_new { View::default() } else { slot.until(|view| view.is_settled).await };
-            let is_stopped = slot.orders.borrow().is_stopping
+            let is_stopped = slot.desired.borrow().is_stopping
                 || matches!(view.status.state, ProgramState::Stopping | ProgramState::Stopped);
             if !is_stopped && slot.complete(program) {
                 break slot;
@@ -240,9 +240,9 @@ impl Supervisor {
         let slot = Arc::new(Slot {
             ports: Mutex::new(record.ports.clone()),
             record,
-            orders: watch::Sender::new(Orders {
+            desired: watch::Sender::new(Desired {
                 program: Some(Arc::new(program.clone())),
-                ..Orders::default()
+                ..Desired::default()
             }),
             view: watch::Sender::new(View { is_settled: true, ..View::default() }),
         });
@@ -259,7 +259,7 @@ impl Supervisor {
         let slot = Arc::new(Slot {
             ports: Mutex::new(record.ports.clone()),
             record,
-            orders: watch::Sender::new(Orders { program, ..Orders::default() }),
+            desired: watch::Sender::new(Desired { program, ..Desired::default() }),
             view: watch::Sender::new(View {
                 status,
                 attempt,

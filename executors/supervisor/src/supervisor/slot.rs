@@ -14,13 +14,13 @@ pub(super) struct Slot {
     pub(super) record: Record,
     /// The ports of the record, until another program has taken one of them between two runs.
     pub(super) ports: Mutex<BTreeMap<String, u16>>,
-    pub(super) orders: watch::Sender<Orders>,
+    pub(super) desired: watch::Sender<Desired>,
     pub(super) view: watch::Sender<View>,
 }
 
 /// What the worker is told.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Orders {
+pub(super) struct Desired {
     /// The program with its secrets, once they are known.
     pub(super) program: Option<Arc<Program>>,
     /// A boot time.
@@ -58,7 +58,7 @@ pub struct Entry {
 impl Entry {
     pub(super) fn of(slot: &Arc<Slot>) -> Self {
         let View { status, is_settled, .. } = slot.view.borrow().clone();
-        let lacks_secrets = slot.orders.borrow().program.is_none();
+        let lacks_secrets = slot.desired.borrow().program.is_none();
         Self { status, is_settled, lacks_secrets, slot: Arc::clone(slot) }
     }
 
@@ -85,9 +85,9 @@ impl Entry {
 
     /// Lets it run until this boot time. A later deadline stays.
     pub fn extend(&self, deadline: Monotonic) {
-        self.slot.orders.send_if_modified(|orders| {
-            let is_later = orders.deadline < Some(deadline);
-            orders.deadline = orders.deadline.max(Some(deadline));
+        self.slot.desired.send_if_modified(|desired| {
+            let is_later = desired.deadline < Some(deadline);
+            desired.deadline = desired.deadline.max(Some(deadline));
             is_later
         });
     }
@@ -95,16 +95,16 @@ impl Entry {
 
 impl Slot {
     pub(super) fn stop(&self) {
-        self.orders.send_if_modified(|orders| !std::mem::replace(&mut orders.is_stopping, true));
+        self.desired.send_if_modified(|desired| !std::mem::replace(&mut desired.is_stopping, true));
     }
 
     pub(super) fn remove(&self) {
         self.stop();
-        self.orders.send_if_modified(|orders| !std::mem::replace(&mut orders.is_removing, true));
+        self.desired.send_if_modified(|desired| !std::mem::replace(&mut desired.is_removing, true));
     }
 
     pub(super) fn hint(&self) {
-        self.orders.send_modify(|orders| orders.hints += 1);
+        self.desired.send_modify(|desired| desired.hints += 1);
     }
 
     /// Returns whether it runs this program, and gives it the secrets if it lacks them.
@@ -113,9 +113,10 @@ impl Slot {
             return false;
         }
         let mut is_same = true;
-        self.orders.send_if_modified(|orders| {
-            let is_new = orders.program.is_none();
-            is_same = **orders.program.get_or_insert_with(|| Arc::new(program.clone())) == *program;
+        self.desired.send_if_modified(|desired| {
+            let is_new = desired.program.is_none();
+            is_same =
+                **desired.program.get_or_insert_with(|| Arc::new(program.clone())) == *program;
             is_new
         });
         is_same

@@ -5,7 +5,7 @@
 //! known.
 
 use super::node::Node;
-use super::slot::{Orders, Slot};
+use super::slot::{Desired, Slot};
 use crate::journal::Launch;
 use crate::logs::on_disk;
 use crate::program::add_variables;
@@ -22,9 +22,9 @@ pub(super) async fn prepare(
     id: TaskId,
 ) -> Result<TaskConfig, Error> {
     let record = &slot.record;
-    let mut orders = slot.orders.subscribe();
+    let mut desired = slot.desired.subscribe();
     let program =
-        orders.wait_for(|it| it.program.is_some()).await.ok().and_then(|it| it.program.clone());
+        desired.wait_for(|it| it.program.is_some()).await.ok().and_then(|it| it.program.clone());
     let Some(program) = program else { return pending().await };
     let ports = slot.ports.lock().clone();
     let mut task = program.to_task(id.clone(), node.directory.pod_dir(&id.pod), node.host, &ports);
@@ -39,13 +39,13 @@ pub(super) async fn prepare(
     let prepared = on_disk(move || own.directory.prepare(&id)).await;
     prepared.map_err(|error| Error::io("creating the program's directory", error))?;
     executor.compile(&task).await;
-    drop(orders.wait_for(|orders| may_run(&node, &slot, orders)).await);
+    drop(desired.wait_for(|desired| may_run(&node, &slot, desired)).await);
     Ok(task)
 }
 
 /// Whether the program needs no deadline, or has one that has not passed.
-pub(super) fn may_run(node: &Node, slot: &Slot, orders: &Orders) -> bool {
-    !slot.record.extras.has_deadline || orders.deadline > Some(node.clock.boot_time())
+pub(super) fn may_run(node: &Node, slot: &Slot, desired: &Desired) -> bool {
+    !slot.record.extras.has_deadline || desired.deadline > Some(node.clock.boot_time())
 }
 
 /// Creates and starts the task. `once` is set if the run must not be repeated after a power failure.

@@ -5,7 +5,7 @@
 
 use super::node::Node;
 use super::report::{Facts, STOPPED};
-use super::slot::{Orders, Slot, View};
+use super::slot::{Desired, Slot, View};
 use super::start;
 use crate::container_statuses::ContainerStatuses;
 use crate::journal::{Entry, Launch};
@@ -128,8 +128,8 @@ struct Worker {
     node: Arc<Node>,
     slot: Arc<Slot>,
     executor: SharedExecutor,
-    receiver: watch::Receiver<Orders>,
-    orders: Orders,
+    receiver: watch::Receiver<Desired>,
+    desired: Desired,
     plan: PodPlan,
     history: History,
     /// The current entry of the journal.
@@ -171,8 +171,8 @@ impl Worker {
         history.notes = notes;
         let (sender, reports) = mpsc::channel(REPORTS);
         Self {
-            receiver: slot.orders.subscribe(),
-            orders: Orders::default(),
+            receiver: slot.desired.subscribe(),
+            desired: Desired::default(),
             plan: slot.record.program.to_plan(&slot.record.ports),
             history,
             journalled,
@@ -208,7 +208,7 @@ impl Worker {
                 self.obstacle = None;
             }
             self.report();
-            if self.history.freed && self.orders.is_removing {
+            if self.history.freed && self.desired.is_removing {
                 return;
             }
             self.wait(wake).await;
@@ -216,17 +216,17 @@ impl Worker {
     }
 
     fn take_orders(&mut self) {
-        let orders = self.receiver.borrow_and_update().clone();
-        if orders.hints != self.orders.hints {
+        let desired = self.receiver.borrow_and_update().clone();
+        if desired.hints != self.desired.hints {
             self.statuses.mark_outdated();
         }
-        self.orders = orders;
+        self.desired = desired;
     }
 
     async fn observe(&mut self) {
         self.statuses.check_age(self.node.clock.now());
-        let orders = &self.orders;
-        let redact = |_: &str, text: &str| redact(orders, text);
+        let desired = &self.desired;
+        let redact = |_: &str, text: &str| redact(desired, text);
         if self.statuses.relist(Ok(&self.executor), &self.history.record, &redact).await
             == Some(false)
         {
@@ -252,7 +252,7 @@ impl Worker {
         if self.history.record.eviction.is_some() || is_over(&self.plan, &self.history) {
             return;
         }
-        let (reason, message, grace) = if self.orders.is_stopping {
+        let (reason, message, grace) = if self.desired.is_stopping {
             (STOPPED, String::new(), self.plan.grace)
         } else if self.gives_up_at().is_some_and(|at| at <= self.node.clock.now()) {
             let limit = self.slot.record.program.job().start_timeout;
@@ -295,7 +295,7 @@ impl Worker {
         if !self.statuses.may_run() {
             return;
         }
-        let Some(granted) = self.orders.deadline else { return };
+        let Some(granted) = self.desired.deadline else { return };
         let deadline = self.expiry().map_or(granted, |expiry| expiry.min(granted));
         if self.extended < Some(deadline) {
             match self.executor.extend_deadline(&self.slot.record.uid, deadline.0).await {
@@ -398,7 +398,7 @@ impl Worker {
             Action::Free | Action::Release => {
                 self.executor.remove_pod(&self.slot.record.uid).await?;
                 // The removal of the record is synced instead, and may be what a full disk waits for.
-                if !self.orders.is_removing {
+                if !self.desired.is_removing {
                     self.node.journal.sync(&self.entry()).await?;
                 }
                 self.history.note_freed();
@@ -428,7 +428,7 @@ impl Worker {
             expiry = limit.map(|limit| self.node.clock.boot_time() + limit);
             let has_deadline = self.slot.record.extras.has_deadline;
             let granted =
-                has_deadline.then(|| self.slot.orders.borrow().deadline.unwrap_or_default());
+                has_deadline.then(|| self.slot.desired.borrow().deadline.unwrap_or_default());
             let enforced = if self.executor.capabilities().deadlines { expiry } else { None };
             granted.into_iter().chain(enforced).min()
         };
@@ -444,7 +444,7 @@ impl Worker {
             Err(error) => error,
         };
         self.statuses.start_failed(&id);
-        let message = redact(&self.orders, &error.to_string());
+        let message = redact(&self.desired, &error.to_string());
         tracing::info!(program = self.slot.record.name, message, "cannot start a program");
         // The executor has an exit record after `Error::Start`.
         if self.plan.restart == RestartPolicy::Never
@@ -461,9 +461,9 @@ impl Worker {
 
     fn report(&self) {
         let is_preparing = self.preparation.is_some();
-        let obstacle = if is_preparing && self.orders.program.is_none() {
+        let obstacle = if is_preparing && self.desired.program.is_none() {
             Some("it waits for its secrets")
-        } else if is_preparing && !start::may_run(&self.node, &self.slot, &self.orders) {
+        } else if is_preparing && !start::may_run(&self.node, &self.slot, &self.desired) {
             Some("it waits for the leader to give it a deadline")
         } else {
             self.obstacle.as_deref()
@@ -513,7 +513,7 @@ impl Worker {
                 }
             }
             Some(report) = self.reports.recv() => {
-                let message = redact(&self.orders, &report.message);
+                let message = redact(&self.desired, &report.message);
                 self.probes.note(ProbeReport { message, ..report }, self.node.host);
             }
             Some(()) = OptionFuture::from(due.map(|at| clock.sleep_until(at))) => {
@@ -530,7 +530,7 @@ impl Worker {
 
     /// Shows why a step has failed, and repeats it after an increasing wait.
     fn fail(&mut self, reason: &str) {
-        let reason = redact(&self.orders, reason);
+        let reason = redact(&self.desired, reason);
         tracing::info!(program = self.slot.record.name, reason, "a step has failed, trying again");
         self.obstacle = Some(reason);
         self.retry.failed(self.node.clock.now());
@@ -538,8 +538,8 @@ impl Worker {
 }
 
 /// A message without the program's secrets. Executors quote commands, and checks may print anything.
-fn redact(orders: &Orders, text: &str) -> String {
-    match &orders.program {
+fn redact(desired: &Desired, text: &str) -> String {
+    match &desired.program {
         Some(program) => message::redact(text, &program.secret_values()),
         None => "[withheld, because it may contain a secret]".to_owned(),
     }

@@ -107,7 +107,7 @@ impl WasmWorkers {
         task.env = INHERITED.into_iter().filter_map(inherit).collect();
         task.console = spec.console;
         task.sandbox = spec.sandbox;
-        // A worker of an earlier release would ignore the setting in its order.
+        // The worker denies its guest the network, and the worker itself needs none either.
         task.no_network = spec.no_network && self.processes.capabilities().no_network;
         task.cpu_request_milli = spec.cpu_request_milli;
         task.oom_score = spec.oom_score;
@@ -281,8 +281,6 @@ impl Executor for WasmWorkers {
     async fn compiling(&self, image: &str) {
         self.compiler.compiling(image).await;
     }
-
-    quorate_executor::legacy_methods!(prepare(self, image) => self.compiler.precompile(image));
 
     async fn create_task(&self, spec: &TaskConfig) -> Result<(), Error> {
         self.listen()?;

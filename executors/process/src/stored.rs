@@ -1,25 +1,9 @@
-//! The methods of earlier releases, and the migration of their records.
-
-#![allow(deprecated, missing_docs, reason = "the present forms have the documentation")]
+//! Migrates stored records of tasks that still contain the values of arguments and variables.
 
 use crate::client::pod::Pod;
 use crate::protocol::records::{Records, TaskFile};
-use crate::{Container, ProcessExecutor};
-use quorate_executor::{Error, TaskExtras, TaskId, TaskSpec, record};
+use quorate_executor::{TaskId, record};
 use std::io;
-
-impl ProcessExecutor {
-    #[deprecated(note = "use `create_oci_task`")]
-    #[doc(hidden)]
-    pub async fn create_container(
-        &self,
-        spec: &TaskSpec,
-        extras: &TaskExtras,
-        container: Container,
-    ) -> Result<(), Error> {
-        self.create_oci_task(&spec.config_with(extras), container).await
-    }
-}
 
 impl Pod {
     /// Removes the values that a shim of an earlier release has written into a task's record.

@@ -120,9 +120,15 @@ fn seccomp(spec: &TaskConfig) -> Result<Option<String>, Error> {
     match &spec.security.seccomp {
         Seccomp::Unconfined => Ok(Some("unconfined".to_owned())),
         Seccomp::Localhost(path) => {
-            let read = std::fs::read_to_string(path);
-            let failed = |error| format!("seccomp profile {}: {error}", path.display());
-            read.map(Some).map_err(|error| spec.invalid("security", failed(error)))
+            let invalid = |cause: String| {
+                spec.invalid("security", format!("seccomp profile {}: {cause}", path.display()))
+            };
+            let bytes = std::fs::read(path).map_err(|error| invalid(error.to_string()))?;
+            let (text, _, had_errors) = encoding_rs::UTF_8.decode(&bytes);
+            if had_errors {
+                return Err(invalid("the file is not valid UTF-8".to_owned()));
+            }
+            Ok(Some(text.into_owned()))
         }
         _ => Ok(None),
     }
@@ -171,16 +177,16 @@ mod tests {
         options.init = true;
         spec.cpu_request_milli = Some(500);
         spec.oom_score = Some(1000);
-        let blueprint = of(&spec, &options).unwrap();
-        assert_eq!((blueprint.processes, blueprint.init), (None, true));
-        assert_eq!(blueprint.resources.oom_score, Some(1000));
+        let container_config = of(&spec, &options).unwrap();
+        assert_eq!((container_config.processes, container_config.init), (None, true));
+        assert_eq!(container_config.resources.oom_score, Some(1000));
         spec.target = Some(spec.id.clone());
-        let blueprint = of(&spec, &options).unwrap();
+        let container_config = of(&spec, &options).unwrap();
         let target = format!("container:{}", names::container(&spec.id));
-        assert_eq!((blueprint.processes, blueprint.init), (Some(target), false));
-        assert_eq!(blueprint.entrypoint, ["/probe"]);
-        assert_eq!(blueprint.env, ["A=1=2"]);
-        let resources = &blueprint.resources;
+        assert_eq!((container_config.processes, container_config.init), (Some(target), false));
+        assert_eq!(container_config.entrypoint, ["/probe"]);
+        assert_eq!(container_config.env, ["A=1=2"]);
+        let resources = &container_config.resources;
         assert_eq!((resources.cpu_quota_us, resources.cpu_shares), (Some(25_000), Some(512)));
         assert_eq!(resources.memory_bytes, Some(64 << 20));
         assert_eq!(resources.pids, Some(8), "the init process is not one of the task's");
