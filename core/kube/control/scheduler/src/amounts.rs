@@ -18,8 +18,7 @@ pub struct Amounts {
 impl Amounts {
     /// Reads a resource list. Missing entries count as zero, and so do invalid ones, which
     /// validation rejects before they are stored.
-    #[must_use]
-    pub fn from_list(list: Option<&BTreeMap<String, Text>>) -> Self {
+    pub(crate) fn from_list(list: Option<&BTreeMap<String, Text>>) -> Self {
         let quantity = |name: &str| -> Quantity {
             list.and_then(|list| list.get(name))
                 .and_then(|text| text.0.parse().ok())
@@ -33,9 +32,8 @@ impl Amounts {
     }
 
     /// The sum.
-    #[must_use]
     #[inline]
-    pub fn plus(self, other: Self) -> Self {
+    pub(crate) fn plus(self, other: Self) -> Self {
         Self {
             cpu_milli: self.cpu_milli.saturating_add(other.cpu_milli),
             memory_bytes: self.memory_bytes.saturating_add(other.memory_bytes),
@@ -44,23 +42,12 @@ impl Amounts {
     }
 
     /// The difference.
-    #[must_use]
     #[inline]
     pub(crate) fn minus(self, other: Self) -> Self {
         Self {
             cpu_milli: self.cpu_milli.saturating_sub(other.cpu_milli),
             memory_bytes: self.memory_bytes.saturating_sub(other.memory_bytes),
             pods: self.pods.saturating_sub(other.pods),
-        }
-    }
-
-    /// The larger amount of each resource.
-    #[must_use]
-    pub fn max(self, other: Self) -> Self {
-        Self {
-            cpu_milli: self.cpu_milli.max(other.cpu_milli),
-            memory_bytes: self.memory_bytes.max(other.memory_bytes),
-            pods: self.pods.max(other.pods),
         }
     }
 }

@@ -1,5 +1,4 @@
-//! Demands of a pod that [`PodInfo`](crate::PodInfo) has no fields for: extended resources, host
-//! ports, soft rules, scheduling gates.
+//! The less common demands of a pod: extended resources, host ports, soft rules, scheduling gates.
 //!
 //! They are read from the object's JSON: few pods have any, and decoding a whole pod costs more
 //! than scheduling it.
@@ -40,7 +39,7 @@ impl Default for NodePolicy {
     }
 }
 
-/// The demands of a pod that [`PodInfo`](crate::PodInfo) has no fields for.
+/// The less common demands of a pod.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Demand {
     /// Requests of all resources but CPU, memory and pods.
@@ -150,7 +149,7 @@ fn preferred_pods(pod: &Object, affinity: view::Affinity<'_>) -> Vec<(i64, PodTe
         .collect()
 }
 
-/// The requests that [`PodInfo`](crate::PodInfo) has no fields for.
+/// The requests of all resources but CPU and memory.
 fn requests(spec: PodSpec<'_>) -> Resources {
     let requests = pod::requests(spec.json(), is_scalar).into_iter();
     requests.map(|(name, amount)| (name.to_owned(), narrow(amount.units()))).collect()

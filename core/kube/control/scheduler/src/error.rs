@@ -2,8 +2,8 @@
 
 use thiserror::Error;
 
-/// Failure of the scheduler's loop. A pod that fits no node is not an error but a
-/// [`crate::Decision::Unschedulable`].
+/// Failure of the scheduler's loop. A pod that fits no node is not an error: see
+/// [`Planned::reason`](crate::Planned::reason).
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum Error {

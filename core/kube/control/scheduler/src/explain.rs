@@ -1,7 +1,7 @@
 //! Explains the scheduling of one pod: why each node was refused, how the best ones score, and what
 //! would help.
 
-use crate::cluster::Cluster;
+use crate::cluster::ClusterState;
 use crate::entry::PodEntry;
 use crate::framework::POINT;
 use crate::planner::{Group, Planner, preempt};
@@ -62,14 +62,15 @@ pub fn explain(
 ) -> Option<Explanation> {
     let pod =
         Arc::new(profile.read(PodInfo::read(&snapshot.get::<Pod>(pod)?)?.with_handler(snapshot)));
-    let mut cluster = Cluster::without_pods(snapshot, profile.has_plugins(), &SetAside::default());
+    let mut cluster =
+        ClusterState::without_pods(snapshot, profile.has_plugins(), &SetAside::default());
     for pods in snapshot.portions(&Pod::group_kind()) {
         cluster.read_pods(pods, PodEntry::new);
     }
     cluster.remove_pod(&pod.info.key);
     let group = Planner::new(profile.clone()).examine(&cluster, &pod);
     let mut found = Explanation {
-        nodes: cluster.state.nodes.len(),
+        nodes: cluster.nodes.len(),
         gated: profile.gate(&pod),
         refused: refused(&cluster, &group, profile, &pod),
         best: best(&cluster, &group, profile, &pod),
@@ -92,17 +93,17 @@ pub fn explain(
 }
 
 fn best(
-    cluster: &Cluster,
+    cluster: &ClusterState,
     group: &Group,
     profile: &SchedulerProfile,
     pod: &PodEntry,
 ) -> Vec<NodePoints> {
-    let nodes = 0..cluster.state.nodes.len();
+    let nodes = 0..cluster.nodes.len();
     let mut feasible: Vec<(i64, usize)> =
         nodes.filter_map(|at| Some((group.total(at)?, at))).collect();
     feasible.sort_by_key(|&(total, at)| (Reverse(total), at));
     let points = |(total, at): (i64, usize)| {
-        let node = &cluster.state.nodes[at];
+        let node = &cluster.nodes[at];
         let mut plugins = BTreeMap::new();
         for (plugin, points) in group.points(cluster, profile, pod, at) {
             *plugins.entry(plugin.to_owned()).or_insert(0) += points;
@@ -115,13 +116,13 @@ fn best(
 }
 
 fn refused(
-    cluster: &Cluster,
+    cluster: &ClusterState,
     group: &Group,
     profile: &SchedulerProfile,
     pod: &PodEntry,
 ) -> BTreeMap<(String, String), Vec<String>> {
     let mut refused: BTreeMap<(String, String), Vec<String>> = BTreeMap::new();
-    for (at, node) in cluster.state.nodes.iter().enumerate() {
+    for (at, node) in cluster.nodes.iter().enumerate() {
         if let Some((plugin, why)) = group.refusal(cluster, profile, pod, at) {
             refused.entry((plugin.to_owned(), why.0)).or_default().push(node.name.clone());
         }

@@ -9,8 +9,8 @@
 //!
 //! | part | job |
 //! |---|---|
-//! | `error`, `amounts`, `model` | describe pods, nodes and refusals, as applications see them |
-//! | `signature`, `demand`, `entry` | read the rest of a pod, and tell which pods are interchangeable |
+//! | `error`, `amounts`, `signature` | errors, sums of resources, and the hashes that tell which pods are interchangeable |
+//! | `model`, `demand`, `entry` | read pods and nodes, and describe refusals |
 //! | `progress`, `set_aside` | leave out an object at which the scheduler blocks or panics |
 //! | `volumes`, `cluster` | keep claims, nodes and pods up to date, with their indexes |
 //! | `plugins` | filter and score one node for one pod |
@@ -33,7 +33,6 @@ mod entry;
 mod error;
 mod explain;
 mod framework;
-mod legacy;
 mod metrics;
 mod model;
 mod plan;
@@ -47,17 +46,13 @@ mod volumes;
 
 pub use amounts::Amounts;
 pub use built_in::{BuiltIn, BuiltInState};
+pub use cluster::ClusterState;
 pub use driver::{Scheduler, SchedulerOptions};
 pub use error::Error;
 pub use explain::{Explanation, NodePoints, explain};
 pub use framework::{NodeView, Permit, Plugin, PodView, SchedulerProfile, ScoringStrategy};
-#[expect(deprecated, reason = "they are released")]
-pub use legacy::{
-    Decision, Filter, Judge, NodeFilter, PreFilter, Profile, Room, Score, filters, plan, scores,
-};
 pub use metrics::SchedulerMetrics;
-pub use model::{
-    ClusterState, Gang, NodeInfo, Nomination, PodInfo, Refusal, Unschedulable, placement,
-};
+pub use model::{Gang, Nomination, Refusal};
 pub use plan::Planned;
-pub use volumes::volume_fits;
+
+use model::{NodeInfo, PodInfo, Unschedulable, placement};

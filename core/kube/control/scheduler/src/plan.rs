@@ -1,12 +1,13 @@
 //! What the scheduler would decide, as a pure function.
 
-use crate::cluster::Cluster;
+use crate::cluster::ClusterState;
 use crate::driver::{DryRun, Placed};
+use crate::model::{bound_node, has_ended, scheduler_name};
 use crate::queue::Order;
 use crate::set_aside::SetAside;
-use crate::{ClusterState, PodInfo, PodView, SchedulerProfile};
+use crate::{PodInfo, PodView, SchedulerProfile};
 use quorate_kinds::Pod;
-use quorate_reconcile::Cache;
+use quorate_reconcile::{Cache, Snapshot};
 use quorate_resources::{FieldError, Kind, Object};
 use quorate_types::ObjectKey;
 use serde_json::Value;
@@ -54,11 +55,10 @@ impl SchedulerProfile {
             feeder.put(object);
         }
         let snapshot = cache.snapshot();
-        let mut cluster = Cluster::without_pods(&snapshot, true, &SetAside::default());
+        let mut cluster = ClusterState::without_pods(&snapshot, true, &SetAside::default());
         cluster.read_pods(snapshot.objects(&Pod::group_kind()).collect(), |pod| self.read(pod));
         let read = |pod: PodInfo| Arc::new(self.read(pod.with_handler(&snapshot)));
-        let mut pods: Vec<_> =
-            ClusterState::pending(&snapshot, self.name()).into_iter().map(read).collect();
+        let mut pods: Vec<_> = pending(&snapshot, self.name()).into_iter().map(read).collect();
         pods.sort_by_cached_key(|pod| Order::of(PodView::new(pod), self));
         let mut run = DryRun::new(self, cluster, snapshot, &pods);
         run.retry();
@@ -68,6 +68,21 @@ impl SchedulerProfile {
             .zip(run.finish().1.into_iter().map(planned))
             .collect())
     }
+}
+
+/// The pods of a scheduler that wait for a node: by priority, then by age, then by name.
+fn pending(snapshot: &Snapshot, scheduler: &str) -> Vec<PodInfo> {
+    let mut pods: Vec<PodInfo> = snapshot
+        .list::<Pod>()
+        .filter(|pod| bound_node(&pod.object).is_none() && !has_ended(&pod.object))
+        .filter(|pod| !pod.metadata().is_deleting() && scheduler_name(&pod.object) == scheduler)
+        .filter_map(|pod| PodInfo::read(&pod))
+        .collect();
+    pods.sort_by(|a, b| {
+        let age = |pod: &PodInfo| pod.object.metadata.creation_timestamp.clone();
+        b.priority.cmp(&a.priority).then_with(|| age(a).cmp(&age(b))).then(a.key.cmp(&b.key))
+    });
+    pods
 }
 
 fn planned(placed: Placed) -> Planned {
@@ -90,14 +105,12 @@ fn planned(placed: Placed) -> Planned {
 }
 
 #[cfg(test)]
-#[allow(deprecated, reason = "they look into the state, which only the first form of a plan shows")]
 mod oracle;
 #[cfg(test)]
-#[allow(deprecated, reason = "they look into the state, which only the first form of a plan shows")]
 mod random_tests;
 #[cfg(test)]
-#[allow(deprecated, reason = "they look into the state, which only the first form of a plan shows")]
+mod support;
+#[cfg(test)]
 mod tests;
 #[cfg(test)]
-#[allow(deprecated, reason = "they look into the state, which only the first form of a plan shows")]
 mod wrapper_tests;

@@ -7,10 +7,8 @@ mod change_log;
 mod classes;
 mod domains;
 mod event;
-mod host_ports;
 mod memberships;
 mod node_counts;
-mod node_extra;
 mod node_groups;
 mod node_ids;
 mod query;
@@ -25,16 +23,16 @@ pub(crate) use classes::Classes;
 pub(crate) use domains::{Domains, ZONE};
 pub(crate) use event::ClusterEvent;
 pub(crate) use node_counts::NodeCounts;
-pub(crate) use node_extra::{NodeExtra, assumed};
 pub(crate) use query::PodQuery;
 pub(crate) use read::Budget;
 pub(crate) use replicas::Replicas;
 pub(crate) use sections::{Section, Sections};
 
+use crate::NodeInfo;
 use crate::entry::PodEntry;
+use crate::model::NamespaceLabels;
 use crate::signature::Signature;
 use crate::volumes::Volumes;
-use crate::{ClusterState, Gang, NodeInfo};
 use memberships::Memberships;
 use node_groups::NodeGroups;
 use node_ids::{NodeId, NodeIds};
@@ -46,18 +44,17 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use terms::ExistingTerms;
 
-/// Nodes with their pods, and counts derived from them.
+/// The scheduler's model of the cluster: the nodes with their pods, and counts derived from them. Plugins read it with
+/// [`ClusterState::node_views`].
 #[derive(Debug, Default)]
-pub(crate) struct Cluster {
-    /// The nodes and their pods, in the form that plugins get.
-    pub(crate) state: ClusterState,
-    /// By position, like the nodes.
-    pub(crate) extras: Vec<NodeExtra>,
+pub struct ClusterState {
+    /// Sorted by name. A node's position in this list identifies the node while a pod is planned.
+    pub(crate) nodes: Vec<NodeInfo>,
+    pub(crate) namespaces: NamespaceLabels,
     pub(crate) classes: Classes,
     pub(crate) terms: ExistingTerms,
     pub(crate) log: ChangeLog,
-    /// `None` if only the claims in `state` are known.
-    pub(crate) volumes: Option<Volumes>,
+    pub(crate) volumes: Volumes,
     /// Pods that count on the node nominated for them though they are not bound yet: other pods are
     /// being evicted there.
     pub(crate) nominated: BTreeSet<ObjectKey>,
@@ -66,8 +63,7 @@ pub(crate) struct Cluster {
     pub(crate) displaced: bool,
     /// The disruption budgets.
     pub(crate) budgets: BTreeMap<ObjectKey, Budget>,
-    /// Whether the pods on nodes are kept in full, for the application's plugins and for callers
-    /// that receive the state.
+    /// Whether the pods on nodes are kept in full, for the application's plugins.
     pub(crate) keeps_all: bool,
     ids: NodeIds,
     pods: HashMap<ObjectKey, (NodeId, Arc<PodEntry>)>,
@@ -78,32 +74,7 @@ pub(crate) struct Cluster {
     selections: Mutex<Selections>,
 }
 
-impl Cluster {
-    /// Starts from a given state. The nodes' sums are taken as they are, everything else is
-    /// counted.
-    pub(crate) fn new(state: ClusterState) -> Self {
-        Self::with_gangs(state, |_| None)
-    }
-
-    /// The same, and its pods count towards their gangs.
-    pub(crate) fn with_gangs(
-        state: ClusterState,
-        gang: impl Fn(&PodEntry) -> Option<Gang>,
-    ) -> Self {
-        let mut cluster = Self { state, keeps_all: true, ..Self::default() };
-        for at in 0..cluster.state.nodes.len() {
-            let node = &cluster.state.nodes[at];
-            cluster.ids.insert(at, node.name.clone());
-            let pods: Vec<PodEntry> = node.pods.iter().cloned().map(PodEntry::new).collect();
-            cluster.extras.push(NodeExtra::default());
-            for pod in pods {
-                let gang = gang(&pod);
-                cluster.count(Arc::new(pod.in_gang(gang)), at);
-            }
-        }
-        cluster
-    }
-
+impl ClusterState {
     pub(crate) fn position(&self, node: &str) -> Option<usize> {
         self.ids.position(node)
     }
@@ -153,51 +124,48 @@ impl Cluster {
 
     /// How many pods on each node match a query.
     pub(crate) fn selected(&self, query: PodQuery<'_>) -> Arc<NodeCounts> {
-        self.selections.lock().get(query, &self.classes, &self.state)
+        self.selections.lock().get(query, &self.classes, &self.namespaces)
     }
 
     /// The topology domains of a label.
     pub(crate) fn domains(&self, label: &str) -> Arc<Domains> {
-        self.groups.domains(label, &self.state.nodes)
+        self.groups.domains(label, &self.nodes)
     }
 
     /// Whether some node has a label. A term about the domains of any other has no effect.
     pub(crate) fn has_label(&self, label: &str) -> bool {
-        self.groups.has_label(label, &self.state.nodes)
+        self.groups.has_label(label, &self.nodes)
     }
 
     /// The nodes of each zone in small sections.
     pub(crate) fn sections(&self) -> Arc<Sections> {
-        self.groups.sections(&self.state.nodes)
+        self.groups.sections(&self.nodes)
     }
 
     /// Adds a node without pods, or replaces its data. Returns whether the difference can matter to
     /// scheduling.
-    pub(crate) fn put_node(&mut self, node: NodeInfo, extra: NodeExtra) -> bool {
+    pub(crate) fn put_node(&mut self, node: NodeInfo) -> bool {
         let Some(at) = self.position(&node.name) else {
-            self.insert_node(node, extra);
+            self.insert_node(node);
             return true;
         };
-        let (known, more) = (&mut self.state.nodes[at], &mut self.extras[at]);
-        if known.is_like(&node) && more.offers_the_same(&extra) {
+        let known = &mut self.nodes[at];
+        if known.is_like(&node) {
             return false;
         }
         let is_relabelled = known.labels != node.labels;
         known.take_over(node);
-        (more.allocatable, more.images) = (extra.allocatable, extra.images);
-        more.annotations = extra.annotations;
         if is_relabelled {
             self.groups.forget();
         }
-        self.log.add(at, NodeChange::Node, self.extras.len());
+        self.log.add(at, NodeChange::Node, self.nodes.len());
         true
     }
 
-    fn insert_node(&mut self, node: NodeInfo, extra: NodeExtra) {
+    fn insert_node(&mut self, node: NodeInfo) {
         let name = node.name.clone();
-        let at = self.state.nodes.partition_point(|known| known.name < name);
-        self.state.nodes.insert(at, node);
-        self.extras.insert(at, extra);
+        let at = self.nodes.partition_point(|known| known.name < name);
+        self.nodes.insert(at, node);
         self.ids.insert(at, name.clone());
         self.renumbered();
         let pods = self.without_node.remove(&name).unwrap_or_default();
@@ -207,15 +175,13 @@ impl Cluster {
     /// Removes a node. Its pods stay known until they are deleted.
     pub(crate) fn remove_node(&mut self, name: &str) {
         let Some(at) = self.position(name) else { return };
-        let keys: Vec<ObjectKey> =
-            self.state.nodes[at].pods.iter().map(|pod| pod.key.clone()).collect();
+        let keys: Vec<ObjectKey> = self.nodes[at].pods.iter().map(|pod| pod.key.clone()).collect();
         let pods = keys.into_iter().filter_map(|key| Some((key.clone(), self.remove_pod(&key)?)));
         let pods: BTreeMap<_, _> = pods.collect();
         if !pods.is_empty() {
             self.without_node.insert(name.to_owned(), pods);
         }
-        self.state.nodes.remove(at);
-        self.extras.remove(at);
+        self.nodes.remove(at);
         self.ids.remove(at, name);
         self.renumbered();
     }
@@ -241,8 +207,17 @@ impl Cluster {
     /// Puts a pod on the node at a position.
     pub(crate) fn place(&mut self, pod: Arc<PodEntry>, at: usize) {
         let pod = self.kept(pod);
-        self.state.nodes[at].add(Arc::clone(&pod.info));
-        self.count(pod, at);
+        let id = self.ids.id(at);
+        self.nodes[at].add(&pod);
+        self.classes.add(&pod, id);
+        self.terms.add(&pod, id);
+        self.selections.get_mut().update(&pod, &self.namespaces, |nodes| nodes.add(id));
+        self.memberships.add(&pod, id, at, self.groups.zones());
+        if let Some(volumes) = self.volumes_of(&pod) {
+            volumes.add_user(&pod.info);
+        }
+        self.pods.insert(pod.info.key.clone(), (id, pod));
+        self.log.add(at, NodeChange::Pods, self.nodes.len());
     }
 
     /// What is kept of a pod on a node: only what matters to other pods, because there are very
@@ -255,23 +230,9 @@ impl Cluster {
         Arc::new(pod.trim(class.map(|class| Arc::clone(&class.sample.info.object))))
     }
 
-    fn count(&mut self, pod: Arc<PodEntry>, at: usize) {
-        let id = self.ids.id(at);
-        self.extras[at].add(&pod);
-        self.classes.add(&pod, id);
-        self.terms.add(&pod, id);
-        self.selections.get_mut().update(&pod, &self.state, |nodes| nodes.add(id));
-        self.memberships.add(&pod, id, at, self.groups.zones());
-        if let Some(volumes) = self.volumes_of(&pod) {
-            volumes.add_user(&pod.info);
-        }
-        self.pods.insert(pod.info.key.clone(), (id, pod));
-        self.log.add(at, NodeChange::Pods, self.extras.len());
-    }
-
     /// The volumes, if the pod uses some.
     fn volumes_of(&mut self, pod: &PodEntry) -> Option<&mut Volumes> {
-        self.volumes.as_mut().filter(|_| !pod.info.placement.claims.is_empty())
+        (!pod.info.placement.claims.is_empty()).then_some(&mut self.volumes)
     }
 
     /// Replaces the object of a pod whose new version makes no difference to the scheduler, so that
@@ -284,7 +245,7 @@ impl Cluster {
             return;
         }
         let at = self.ids.position_of(*id);
-        let mut pods = self.state.nodes[at].pods.iter_mut();
+        let mut pods = self.nodes[at].pods.iter_mut();
         if let Some(known) = pods.find(|known| known.key == *key) {
             *known = Arc::clone(&pod.info);
         }
@@ -335,16 +296,15 @@ impl Cluster {
             return None;
         };
         let at = self.position_of(id);
-        self.state.nodes[at].remove(key);
-        self.extras[at].remove(&pod);
+        self.nodes[at].remove(&pod);
         self.classes.remove(&pod, id);
         self.terms.remove(&pod, id);
-        self.selections.get_mut().update(&pod, &self.state, |nodes| nodes.remove(id));
+        self.selections.get_mut().update(&pod, &self.namespaces, |nodes| nodes.remove(id));
         self.memberships.remove(&pod, id, at, self.groups.zones());
         if let Some(volumes) = self.volumes_of(&pod) {
             volumes.remove_user(&pod.info);
         }
-        self.log.add(at, NodeChange::Pods, self.extras.len());
+        self.log.add(at, NodeChange::Pods, self.nodes.len());
         Some(pod)
     }
 }

@@ -1,7 +1,7 @@
 //! Which pods a rule of affinity or spreading is about.
 
-use crate::ClusterState;
 use crate::entry::PodEntry;
+use crate::model::NamespaceLabels;
 use crate::placement::{PodTerm, SpreadRule};
 use crate::signature::{Signature, Signer};
 use quorate_resources::derived::SelectorIndex;
@@ -50,11 +50,11 @@ impl<'t> PodQuery<'t> {
         PodQuery { terms, includes_terminating: self.includes_terminating }
     }
 
-    pub(super) fn matches(&self, pod: &PodEntry, state: &ClusterState) -> bool {
+    pub(super) fn matches(&self, pod: &PodEntry, namespaces: &NamespaceLabels) -> bool {
         #[cfg(test)]
         COMPARISONS.set(COMPARISONS.get() + 1);
         (self.includes_terminating || !pod.info.is_leaving())
-            && self.terms.iter().all(|term| term.matches(&pod.info, state))
+            && self.terms.iter().all(|term| term.matches(&pod.info, namespaces))
     }
 
     /// A scope and a selector that all matches have; `None` if nothing matches.

@@ -1,10 +1,9 @@
 //! Follows the objects in the cache.
 
-use super::{Cluster, ClusterEvent, NodeExtra};
+use super::{ClusterEvent, ClusterState};
 use crate::entry::PodEntry;
-use crate::model::state::{bound_node, has_ended};
+use crate::model::{bound_node, has_ended};
 use crate::set_aside::{SetAside, working_on};
-use crate::volumes::Volumes;
 use crate::{NodeInfo, PodInfo, placement};
 use quorate_kinds::{
     CSIDriver, CSINode, CSIStorageCapacity, Namespace, Node, PersistentVolume,
@@ -24,12 +23,11 @@ pub(crate) struct Budget {
     pub(crate) allowed: i64,
 }
 
-impl Cluster {
+impl ClusterState {
     /// Reads everything but the pods. With plugins of the application, the pods on nodes will be
     /// kept in full.
     pub(crate) fn without_pods(snapshot: &Snapshot, has_plugins: bool, aside: &SetAside) -> Self {
-        let volumes = Some(Volumes::default());
-        let mut cluster = Self { volumes, keeps_all: has_plugins, ..Self::default() };
+        let mut cluster = Self { keeps_all: has_plugins, ..Self::default() };
         for kind in Self::kinds() {
             for object in snapshot.objects(&kind).filter(|object| !aside.has(object)) {
                 working_on([&*object], || cluster.follow(snapshot, &kind, &object.key()));
@@ -113,7 +111,7 @@ impl Cluster {
             self.budgets.extend(budget.map(|budget| (key.clone(), budget)));
             return None;
         }
-        self.volumes.as_mut()?.follow(snapshot, kind, key).then_some(ClusterEvent::Volume)
+        self.volumes.follow(snapshot, kind, key).then_some(ClusterEvent::Volume)
     }
 
     fn follow_node(&mut self, node: Option<Typed<Node>>, name: &str) -> Option<ClusterEvent> {
@@ -121,11 +119,11 @@ impl Cluster {
             self.remove_node(name);
             return Some(ClusterEvent::NodeRemoved);
         };
-        let mut extra = NodeExtra::read(&node.object);
+        let mut info = NodeInfo::read(&node);
         if self.keeps_all {
-            extra.annotations.clone_from(&node.object.metadata.annotations);
+            info.annotations.clone_from(&node.object.metadata.annotations);
         }
-        let changed = self.put_node(NodeInfo::of(&node), extra);
+        let changed = self.put_node(info);
         changed.then_some(ClusterEvent::Node)
     }
 
@@ -133,8 +131,8 @@ impl Cluster {
         let labels = snapshot.object(&Namespace::group_kind(), key);
         let labels = labels.map(|namespace| namespace.metadata.labels.clone());
         let before = match &labels {
-            Some(labels) => self.state.namespaces.insert(key.name.clone(), labels.clone()),
-            None => self.state.namespaces.remove(&key.name),
+            Some(labels) => self.namespaces.insert(key.name.clone(), labels.clone()),
+            None => self.namespaces.remove(&key.name),
         };
         if before == labels {
             return None;

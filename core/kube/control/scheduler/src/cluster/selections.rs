@@ -6,8 +6,8 @@
 use super::classes::Classes;
 use super::node_counts::NodeCounts;
 use super::query::{PodQuery, QueryIndex};
-use crate::ClusterState;
 use crate::entry::PodEntry;
+use crate::model::NamespaceLabels;
 use crate::signature::{Signature, Signer};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ impl Selections {
         &mut self,
         query: PodQuery<'_>,
         classes: &Classes,
-        state: &ClusterState,
+        namespaces: &NamespaceLabels,
     ) -> Arc<NodeCounts> {
         let signature = query.sign(Signer::new());
         if let Some(known) = self.all.get_mut(&signature) {
@@ -47,7 +47,7 @@ impl Selections {
             return Arc::clone(&known.nodes);
         }
         let mut matching = classes.candidates(&query);
-        matching.retain(|class| query.matches(&class.sample, state));
+        matching.retain(|class| query.matches(&class.sample, namespaces));
         let nodes = Arc::new(NodeCounts::sum(matching.iter().map(|class| &class.nodes)));
         if self.stored >= CAPACITY {
             self.clear();
@@ -64,7 +64,7 @@ impl Selections {
     pub(super) fn update<T>(
         &mut self,
         pod: &PodEntry,
-        state: &ClusterState,
+        namespaces: &NamespaceLabels,
         change: impl Fn(&mut NodeCounts) -> T,
     ) {
         for signature in self.index.candidates(pod) {
@@ -73,7 +73,7 @@ impl Selections {
             if selection.unused_updates > MAX_UNUSED_UPDATES {
                 self.index.remove(&selection.query, signature);
                 self.all.remove(&signature);
-            } else if selection.query.matches(pod, state) {
+            } else if selection.query.matches(pod, namespaces) {
                 change(Arc::make_mut(&mut selection.nodes));
             }
         }

@@ -4,8 +4,8 @@
 use super::node_counts::NodeCounts;
 use super::node_ids::NodeId;
 use super::query::{PodQuery, QueryIndex};
-use crate::ClusterState;
 use crate::entry::PodEntry;
+use crate::model::NamespaceLabels;
 use crate::placement::PodTerm;
 use crate::signature::{Signature, Signer};
 use std::collections::HashMap;
@@ -58,10 +58,14 @@ impl ExistingTerms {
 
 impl Terms {
     /// Those that match a pod.
-    pub(crate) fn matching(&self, pod: &PodEntry, state: &ClusterState) -> Vec<&CountedTerm> {
+    pub(crate) fn matching(
+        &self,
+        pod: &PodEntry,
+        namespaces: &NamespaceLabels,
+    ) -> Vec<&CountedTerm> {
         let signatures = self.index.candidates(pod);
         let candidates = signatures.iter().filter_map(|signature| self.all.get(signature));
-        candidates.filter(|counted| PodQuery::of(&counted.term).matches(pod, state)).collect()
+        candidates.filter(|counted| PodQuery::of(&counted.term).matches(pod, namespaces)).collect()
     }
 
     fn add(&mut self, term: &PodTerm, weight: i64, node: NodeId) {

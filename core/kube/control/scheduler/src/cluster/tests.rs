@@ -27,11 +27,11 @@ fn node(name: &str, zone: &str) -> NodeInfo {
 type Counted = (String, Amounts, i64, usize, Vec<(usize, i64)>);
 
 /// What is counted, in a form that does not depend on the order of events.
-fn counted(cluster: &Cluster) -> Vec<Counted> {
-    let nodes = cluster.state.nodes.iter().zip(&cluster.extras).enumerate();
+fn counted(cluster: &ClusterState) -> Vec<Counted> {
+    let nodes = cluster.nodes.iter().enumerate();
     nodes
-        .map(|(at, (node, extra))| {
-            let gpus = extra.requested.get("gpu").copied().unwrap_or(0);
+        .map(|(at, node)| {
+            let gpus = node.other_requested.get("gpu").copied().unwrap_or(0);
             let classes =
                 cluster.classes.all.values().filter(|class| {
                     class.nodes.iter().any(|(id, _)| cluster.position_of(id) == at)
@@ -48,17 +48,17 @@ fn counted(cluster: &Cluster) -> Vec<Counted> {
 
 #[test]
 fn the_order_of_events_does_not_matter() {
-    let mut one = Cluster::default();
-    one.put_node(node("b", "x"), NodeExtra::default());
+    let mut one = ClusterState::default();
+    one.put_node(node("b", "x"));
     one.put_pod(pod("p1", "web"), "b");
     one.put_pod(pod("p2", "web"), "a");
     one.put_pod(pod("p3", "db"), "b");
-    one.put_node(node("a", "x"), NodeExtra::default());
-    let mut other = Cluster::default();
+    one.put_node(node("a", "x"));
+    let mut other = ClusterState::default();
     other.put_pod(pod("p3", "db"), "a");
-    other.put_node(node("c", "x"), NodeExtra::default());
-    other.put_node(node("a", "x"), NodeExtra::default());
-    other.put_node(node("b", "x"), NodeExtra::default());
+    other.put_node(node("c", "x"));
+    other.put_node(node("a", "x"));
+    other.put_node(node("b", "x"));
     other.put_pod(pod("p2", "web"), "a");
     other.put_pod(pod("p1", "web"), "b");
     other.put_pod(pod("p3", "db"), "b");
@@ -69,8 +69,8 @@ fn the_order_of_events_does_not_matter() {
 
 #[test]
 fn removal_undoes_addition() {
-    let mut cluster = Cluster::default();
-    cluster.put_node(node("a", "x"), NodeExtra::default());
+    let mut cluster = ClusterState::default();
+    cluster.put_node(node("a", "x"));
     let empty = counted(&cluster);
     assert!(!cluster.has_weaker(i32::MAX));
     cluster.put_pod(pod("p1", "web"), "a");
@@ -86,19 +86,17 @@ fn removal_undoes_addition() {
 
 #[test]
 fn a_heartbeat_is_no_change_and_a_new_label_is() {
-    let mut cluster = Cluster::default();
-    assert!(cluster.put_node(node("a", "x"), NodeExtra::default()));
+    let mut cluster = ClusterState::default();
+    assert!(cluster.put_node(node("a", "x")));
     cluster.put_pod(pod("p1", "web"), "a");
     assert_eq!(cluster.domains("zone").count, 1);
     let seen = cluster.log.next();
-    assert!(!cluster.put_node(node("a", "x"), NodeExtra::default()));
+    assert!(!cluster.put_node(node("a", "x")));
     assert_eq!(cluster.log.since(seen), Some(&[][..]));
-    assert!(
-        cluster.put_node(NodeInfo { labels: [].into(), ..node("a", "x") }, NodeExtra::default())
-    );
+    assert!(cluster.put_node(NodeInfo { labels: [].into(), ..node("a", "x") }));
     assert_eq!(cluster.log.since(seen), Some(&[(0, NodeChange::Node)][..]));
     assert_eq!(cluster.domains("zone").count, 0);
-    assert_eq!(cluster.state.nodes[0].pods.len(), 1, "its pods are still there");
+    assert_eq!(cluster.nodes[0].pods.len(), 1, "its pods are still there");
 }
 
 /// A pod with a label of its own, which is spread and prefers to be apart from the others of its application.
@@ -123,10 +121,10 @@ fn task(number: usize, app: usize) -> Arc<PodEntry> {
 
 #[test]
 fn selections_follow_pods_whether_or_not_they_are_used() {
-    let mut cluster = Cluster::default();
-    cluster.put_node(node("a", "x"), NodeExtra::default());
+    let mut cluster = ClusterState::default();
+    cluster.put_node(node("a", "x"));
     let asking = task(0, 0);
-    let count = |cluster: &Cluster| {
+    let count = |cluster: &ClusterState| {
         cluster.selected(PodQuery::of(&asking.demand.preferred_pods[0].1)).on(cluster.id(0))
     };
     assert_eq!(count(&cluster), 0);
@@ -142,18 +140,17 @@ fn selections_follow_pods_whether_or_not_they_are_used() {
 fn ten_times_the_pods_that_all_differ_take_ten_times_the_comparisons() {
     for pods_per_app in [2, usize::MAX] {
         let [few, many] = [40, 400].map(|pods| {
-            let mut cluster = Cluster::default();
+            let mut cluster = ClusterState::default();
             let allocatable = Amounts { cpu_milli: 1 << 20, memory_bytes: 1 << 40, pods: 1000 };
             for name in ["a", "b"] {
-                cluster
-                    .put_node(NodeInfo { allocatable, ..node(name, name) }, NodeExtra::default());
+                cluster.put_node(NodeInfo { allocatable, ..node(name, name) });
             }
             let mut planner = Planner::new(SchedulerProfile::default());
             for number in 0..pods {
                 let placed = planner.place(&mut cluster, vec![task(number, number / pods_per_app)]);
                 assert!(matches!(placed[0].1, Outcome::Node { .. }), "{placed:?}");
             }
-            assert_eq!(cluster.state.nodes[0].pods.len(), pods / 2);
+            assert_eq!(cluster.nodes[0].pods.len(), pods / 2);
             query::COMPARISONS.take()
         });
         assert!(few > 0 && many <= 11 * few, "{few} and {many}");
@@ -166,11 +163,11 @@ fn replica_counts_stay_correct_across_pod_and_node_changes() {
         labels: [(ZONE.to_owned(), zone.to_owned())].into(),
         ..node(name, "x")
     };
-    let mut cluster = Cluster::default();
+    let mut cluster = ClusterState::default();
     for (name, zone) in [("b", "y"), ("c", "z")] {
-        cluster.put_node(in_zone(name, zone), NodeExtra::default());
+        cluster.put_node(in_zone(name, zone));
     }
-    let spread = |cluster: &Cluster| {
+    let spread = |cluster: &ClusterState| {
         // As in planning, so that the zone counts are used from then on.
         let _sections = cluster.sections();
         let uid = Uid::from_stored("web");
@@ -187,9 +184,9 @@ fn replica_counts_stay_correct_across_pod_and_node_changes() {
     cluster.remove_pod(&ObjectKey::namespaced("d", "p5"));
     cluster.remove_pod(&ObjectKey::namespaced("d", "p4"));
     assert_eq!(spread(&cluster), (Some(2), vec![0, 1, 2]));
-    cluster.put_node(in_zone("a", "z"), NodeExtra::default());
+    cluster.put_node(in_zone("a", "z"));
     cluster.put_pod(pod("p6", "web"), "a");
     assert_eq!(spread(&cluster), (Some(2), vec![0, 2, 2]));
-    cluster.put_node(in_zone("b", "z"), NodeExtra::default());
+    cluster.put_node(in_zone("b", "z"));
     assert_eq!(spread(&cluster), (Some(2), vec![0, 4]));
 }

@@ -144,9 +144,8 @@ impl SchedulerState {
         let mut changes = Vec::new();
         if !pod.info.placement.claims.is_empty()
             && let Some(at) = self.cluster.position(&node)
-            && let Some(volumes) = &mut self.cluster.volumes
         {
-            let steps = volumes.steps(&pod.info, &self.cluster.state.nodes[at]);
+            let steps = self.cluster.volumes.steps(&pod.info, &self.cluster.nodes[at]);
             if steps.provisioning {
                 // It keeps its place on the node until the volumes are provisioned.
                 self.cluster.nominated.insert(pod.info.key.clone());

@@ -5,7 +5,7 @@ use super::recorder::Timing;
 use super::span;
 use crate::entry::PodEntry;
 use crate::framework::CycleState;
-use crate::model::state::scheduler_name;
+use crate::model::scheduler_name;
 use crate::signature::Signature;
 use crate::{Nomination, PodInfo};
 use quorate_kinds::Pod;

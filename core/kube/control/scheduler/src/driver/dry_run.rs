@@ -3,7 +3,7 @@
 use super::attempt::{Attempt, Waiting};
 use super::permits::RejectedPod;
 use super::state::SchedulerState;
-use crate::cluster::Cluster;
+use crate::cluster::ClusterState;
 use crate::entry::PodEntry;
 use crate::planner::FitError;
 use crate::{Nomination, SchedulerProfile};
@@ -36,7 +36,7 @@ impl<'p> DryRun<'p> {
     /// Tries each pod once, in this order. A gang is tried with its first pod.
     pub(crate) fn new(
         profile: &SchedulerProfile,
-        cluster: Cluster,
+        cluster: ClusterState,
         snapshot: Snapshot,
         pods: &'p [Arc<PodEntry>],
     ) -> Self {
@@ -65,7 +65,7 @@ impl<'p> DryRun<'p> {
     }
 
     /// The cluster afterwards, and the result for each pod.
-    pub(crate) fn finish(self) -> (Cluster, Vec<Placed>) {
+    pub(crate) fn finish(self) -> (ClusterState, Vec<Placed>) {
         (
             self.state.cluster,
             self.pods.iter().map(|pod| self.placed[&Arc::as_ptr(pod)].clone()).collect(),

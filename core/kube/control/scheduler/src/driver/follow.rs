@@ -4,9 +4,9 @@ use super::permits;
 use super::state::{SchedulerState, read_bound};
 use super::status::{self, GATED, PendingStatus, UNSCHEDULABLE};
 use crate::PodInfo;
-use crate::cluster::{Cluster, ClusterEvent};
+use crate::cluster::{ClusterEvent, ClusterState};
 use crate::framework::PodView;
-use crate::model::state::{bound_node, has_ended, scheduler_name};
+use crate::model::{bound_node, has_ended, scheduler_name};
 use crate::planner::FitError;
 use crate::queue::Order;
 use crate::set_aside::working_on;
@@ -22,7 +22,7 @@ pub(super) fn concerns(change: &CacheChange, profiles: &[String]) -> bool {
     let is_own = |pod: &Object| profiles.iter().any(|name| name == scheduler_name(pod));
     match change.kind.kind.as_str() {
         "Pod" => change.versions().any(|pod| bound_node(pod).is_some() || is_own(pod)),
-        kind => kind == "RuntimeClass" || Cluster::follows(&change.kind),
+        kind => kind == "RuntimeClass" || ClusterState::follows(&change.kind),
     }
 }
 
@@ -37,7 +37,7 @@ impl SchedulerState {
             if change.kind == self.pods && !is_aside {
                 events
                     .extend(working_on(new, || self.follow_pod(&change.key, change.new.as_ref())));
-            } else if Cluster::follows(&change.kind) && !is_aside {
+            } else if ClusterState::follows(&change.kind) && !is_aside {
                 let follow = || self.cluster.follow(&self.snapshot, &change.kind, &change.key);
                 events.extend(working_on(new, follow));
             }
@@ -141,7 +141,7 @@ impl SchedulerState {
         let order = Order::of(PodView::new(&pod), &lane.planner.profile);
         let verdict = lane.queue.put(Arc::clone(&pod), order)?;
         if status::reason(&pod.info) != Some((UNSCHEDULABLE, verdict.message().as_str())) {
-            let nominated = self.cluster.node_of(key).map(|at| &self.cluster.state.nodes[at]);
+            let nominated = self.cluster.node_of(key).map(|at| &self.cluster.nodes[at]);
             let node = nominated.map(|node| node.name.clone());
             let pending = PendingStatus { pod, reason: UNSCHEDULABLE, verdict, node };
             self.pending_statuses.push_back(pending);

@@ -52,16 +52,13 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 pub struct SchedulerOptions {
     /// The scheduler handles the pods whose `schedulerName` is this; `default-scheduler` by default.
     pub name: String,
-    /// Its plugins, in their first form. A [`SchedulerProfile`] with the same name replaces them.
-    #[allow(deprecated, reason = "it is released")]
-    pub profile: crate::Profile,
     /// How many pods are planned before their bindings are written; 256 by default.
     pub batch: usize,
 }
 
 impl Default for SchedulerOptions {
     fn default() -> Self {
-        Self { name: "default-scheduler".to_owned(), profile: Default::default(), batch: 256 }
+        Self { name: "default-scheduler".to_owned(), batch: 256 }
     }
 }
 
@@ -80,7 +77,7 @@ impl Scheduler {
     /// A scheduler that writes through `objects`, which carries the leader's term.
     #[must_use]
     pub fn new(objects: Objects, cache: Arc<Cache>, options: SchedulerOptions) -> Self {
-        let profile = SchedulerProfile::from(options.profile).named(options.name);
+        let profile = SchedulerProfile::new(options.name);
         let objects = cache.write_through(objects);
         let metrics = SchedulerMetrics::default();
         Self { objects, cache, profiles: vec![profile], batch: options.batch.max(1), metrics }

@@ -3,7 +3,7 @@
 use super::binding::{Binding, changes_pod};
 use super::gang;
 use crate::Refusal;
-use crate::cluster::Cluster;
+use crate::cluster::ClusterState;
 use crate::framework::any_plugin::Panicked;
 use crate::framework::{Permit, PodView, SchedulerProfile};
 use crate::planner::{FitError, FitErrorKind, Refused};
@@ -73,7 +73,7 @@ impl Permits {
     pub(super) fn ask(
         &mut self,
         profiles: &[&SchedulerProfile],
-        cluster: &Cluster,
+        cluster: &ClusterState,
         now: Monotonic,
     ) -> (Vec<Binding>, Vec<RejectedPod>) {
         let (mut allowed, mut waiting, mut refused) = (Vec::new(), Vec::new(), Vec::new());
@@ -127,7 +127,7 @@ fn panic_verdict(panic: Panicked) -> Arc<FitError> {
 }
 
 /// The reason if a pod loses its node whatever the plugins answer.
-fn loss(binding: &Binding, cluster: &Cluster) -> Option<(&'static str, &'static str)> {
+fn loss(binding: &Binding, cluster: &ClusterState) -> Option<(&'static str, &'static str)> {
     if binding.is_preempted {
         return Some(("DefaultPreemption", "preempted while waiting for permission"));
     }

@@ -6,9 +6,9 @@ use super::binding::{Batch, Write};
 use super::permits::Permits;
 use super::recorder::Recorder;
 use super::status::PendingStatus;
-use crate::cluster::{Cluster, ClusterEvent};
+use crate::cluster::{ClusterEvent, ClusterState};
 use crate::entry::PodEntry;
-use crate::model::state::bound_node;
+use crate::model::bound_node;
 use crate::planner::Planner;
 use crate::queue::Queue;
 use crate::set_aside::{SetAside, working_on};
@@ -43,7 +43,7 @@ pub(super) struct ProfileQueue {
 pub(super) struct SchedulerState {
     pub(super) clock: SharedClock,
     pub(super) snapshot: Snapshot,
-    pub(super) cluster: Cluster,
+    pub(super) cluster: ClusterState,
     pub(super) lanes: Vec<ProfileQueue>,
     /// Pods that count on their node though the cache does not show them there yet.
     pub(super) binding: HashSet<ObjectKey>,
@@ -70,7 +70,7 @@ pub(super) struct SchedulerState {
 impl SchedulerState {
     /// A state without pending pods, and without metrics.
     pub(super) fn over(
-        cluster: Cluster,
+        cluster: ClusterState,
         snapshot: Snapshot,
         profiles: &[SchedulerProfile],
         clock: SharedClock,
@@ -105,7 +105,7 @@ impl SchedulerState {
     pub(super) async fn new(scheduler: &Scheduler, snapshot: Snapshot, aside: SetAside) -> Self {
         let Scheduler { objects, profiles, batch, metrics, .. } = scheduler;
         let has_plugins = profiles.iter().any(SchedulerProfile::has_plugins);
-        let cluster = Cluster::without_pods(&snapshot, has_plugins, &aside);
+        let cluster = ClusterState::without_pods(&snapshot, has_plugins, &aside);
         let recorder = Recorder::new(metrics.clone(), profiles);
         let empty = Self::over(cluster, snapshot, profiles, objects.seams().clock.clone());
         let mut state = Self { batch: *batch, aside, recorder, ..empty };

@@ -1,7 +1,7 @@
 //! Plugins behind a trait object, called for many nodes at a time.
 
 use super::{NodeView, Permit, Plugin, PodView};
-use crate::cluster::Cluster;
+use crate::cluster::ClusterState;
 use crate::{Gang, Nomination, Refusal, progress};
 use quorate_metrics::guard::Call;
 use quorate_resources::Change;
@@ -37,104 +37,85 @@ impl From<Panicked> for Refusal {
 pub(crate) trait AnyPlugin: Send + Sync + fmt::Debug {
     fn name(&self) -> &'static str;
 
-    fn begin(&self) -> CycleState {
-        Box::new(())
-    }
+    fn begin(&self) -> CycleState;
 
-    fn sign(&self, _pod: PodView<'_>) -> Option<String> {
-        None
-    }
+    fn sign(&self, pod: PodView<'_>) -> Option<String>;
 
-    fn gang(&self, _pod: PodView<'_>) -> Result<Option<Gang>, Refusal> {
-        Ok(None)
-    }
+    fn gang(&self, pod: PodView<'_>) -> Result<Option<Gang>, Refusal>;
 
-    fn pre_enqueue(&self, _pod: PodView<'_>) -> Result<(), Refusal> {
-        Ok(())
-    }
+    fn pre_enqueue(&self, pod: PodView<'_>) -> Result<(), Refusal>;
 
-    fn queue_sort(&self, _pod: PodView<'_>) -> Option<i64> {
-        None
-    }
+    fn queue_sort(&self, pod: PodView<'_>) -> Option<i64>;
 
     /// Removes the nodes that cannot take the pod from the list, and returns their refusals.
     fn filter(
         &self,
-        _state: &mut CycleState,
-        _pod: PodView<'_>,
-        _cluster: &Cluster,
-        _nodes: &mut Vec<usize>,
-    ) -> Filtered {
-        Filtered::default()
-    }
+        state: &mut CycleState,
+        pod: PodView<'_>,
+        cluster: &ClusterState,
+        nodes: &mut Vec<usize>,
+    ) -> Filtered;
 
     fn post_filter(
         &self,
-        _state: &mut CycleState,
-        _pod: PodView<'_>,
-        _cluster: &Cluster,
-    ) -> Option<Nomination> {
-        None
-    }
+        state: &mut CycleState,
+        pod: PodView<'_>,
+        cluster: &ClusterState,
+    ) -> Option<Nomination>;
 
     /// The points of each node, from 0 to 100.
     fn score(
         &self,
-        _state: &mut CycleState,
-        _pod: PodView<'_>,
-        _cluster: &Cluster,
+        state: &mut CycleState,
+        pod: PodView<'_>,
+        cluster: &ClusterState,
         nodes: &[usize],
-    ) -> Vec<i64> {
-        vec![0; nodes.len()]
-    }
+    ) -> Vec<i64>;
 
-    fn reserve(&self, _: &mut CycleState, _: PodView<'_>, _node: &str) -> Result<(), Refusal> {
-        Ok(())
-    }
+    fn reserve(&self, state: &mut CycleState, pod: PodView<'_>, node: &str) -> Result<(), Refusal>;
 
-    fn unreserve(&self, _: &mut CycleState, _: PodView<'_>, _node: &str) {}
+    fn unreserve(&self, state: &mut CycleState, pod: PodView<'_>, node: &str);
 
-    fn permit(&self, _: &mut CycleState, _: PodView<'_>, _node: &str) -> Result<Permit, Panicked> {
-        Ok(Permit::Allow)
-    }
+    fn permit(
+        &self,
+        state: &mut CycleState,
+        pod: PodView<'_>,
+        node: &str,
+    ) -> Result<Permit, Panicked>;
 
     fn pre_bind(
         &self,
-        _: &mut CycleState,
-        _: PodView<'_>,
-        _node: &str,
-    ) -> Result<Result<Vec<Change>, Refusal>, Panicked> {
-        Ok(Ok(Vec::new()))
-    }
+        state: &mut CycleState,
+        pod: PodView<'_>,
+        node: &str,
+    ) -> Result<Result<Vec<Change>, Refusal>, Panicked>;
 
     fn bind(
         &self,
-        _: &mut CycleState,
-        _: PodView<'_>,
-        _node: &str,
-    ) -> Result<Option<Vec<Change>>, Panicked> {
-        Ok(None)
-    }
+        state: &mut CycleState,
+        pod: PodView<'_>,
+        node: &str,
+    ) -> Result<Option<Vec<Change>>, Panicked>;
 
-    fn post_bind(&self, _: &mut CycleState, _: PodView<'_>, _node: &str) {}
+    fn post_bind(&self, state: &mut CycleState, pod: PodView<'_>, node: &str);
 }
 
 /// Calls a plugin and catches a panic, which then counts as a refusal of the pod, so that the
 /// scheduler keeps running.
-pub(crate) fn guarded<T>(
+fn guarded<T>(
     plugin: &'static str,
     method: &'static str,
     pod: PodView<'_>,
     work: impl FnOnce() -> T,
 ) -> Result<T, Panicked> {
     let call = Call::new("scheduler plugin", plugin, method);
-    let answer = progress::during(call, &pod.object, || call.on(&pod.key.name).run(work).ok());
+    let answer = progress::during(call, pod.object, || call.on(&pod.key.name).run(work).ok());
     answer.flatten().ok_or(Panicked(plugin))
 }
 
 /// Lets a plugin remove nodes from the list. If it returns an error or panics, all remaining nodes
 /// are refused.
-pub(crate) fn filtered(
+fn filtered(
     plugin: &'static str,
     pod: PodView<'_>,
     nodes: &mut Vec<usize>,
@@ -150,7 +131,7 @@ pub(crate) fn filtered(
 }
 
 /// Keeps the nodes that pass a test.
-pub(crate) fn keep(
+fn keep(
     nodes: &mut Vec<usize>,
     refused: &mut Refused,
     mut test: impl FnMut(usize) -> Result<(), Refusal>,
@@ -193,12 +174,12 @@ impl<P: Plugin> AnyPlugin for P {
         &self,
         state: &mut CycleState,
         pod: PodView<'_>,
-        cluster: &Cluster,
+        cluster: &ClusterState,
         nodes: &mut Vec<usize>,
     ) -> Filtered {
         let state = typed::<P>(state);
         filtered(Plugin::name(self), pod, nodes, |nodes, refused| {
-            Plugin::pre_filter(self, state, pod.within(cluster), &cluster.state)?;
+            Plugin::pre_filter(self, state, pod, cluster)?;
             let state = &*state;
             keep(nodes, refused, |at| Plugin::filter(self, state, pod, NodeView::at(cluster, at)));
             Ok(())
@@ -209,14 +190,14 @@ impl<P: Plugin> AnyPlugin for P {
         &self,
         state: &mut CycleState,
         pod: PodView<'_>,
-        cluster: &Cluster,
+        cluster: &ClusterState,
     ) -> Option<Nomination> {
         let state = typed::<P>(state);
         let found = || {
             // This is a fresh state, not that of the failed attempt, so `pre_filter` has to fill it
             // again.
-            drop(Plugin::pre_filter(self, state, pod.within(cluster), &cluster.state));
-            Plugin::post_filter(self, state, pod.within(cluster), &cluster.state)
+            drop(Plugin::pre_filter(self, state, pod, cluster));
+            Plugin::post_filter(self, state, pod, cluster)
         };
         guarded(Plugin::name(self), "post_filter", pod, found).ok().flatten()
     }
@@ -225,7 +206,7 @@ impl<P: Plugin> AnyPlugin for P {
         &self,
         state: &mut CycleState,
         pod: PodView<'_>,
-        cluster: &Cluster,
+        cluster: &ClusterState,
         nodes: &[usize],
     ) -> Vec<i64> {
         let state = typed::<P>(state);

@@ -9,6 +9,6 @@ mod view;
 pub(crate) use any_plugin::CycleState;
 pub use plugin::{Permit, Plugin};
 pub use profile::SchedulerProfile;
-pub(crate) use profile::{POINT, Weight, limited};
+pub(crate) use profile::{POINT, Weight};
 pub use strategy::ScoringStrategy;
 pub use view::{NodeView, PodView};

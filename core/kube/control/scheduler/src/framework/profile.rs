@@ -288,7 +288,7 @@ impl SchedulerProfile {
     }
 }
 
-pub(crate) fn limited(weight: i64) -> i64 {
+fn limited(weight: i64) -> i64 {
     weight.clamp(-MAX_WEIGHT, MAX_WEIGHT)
 }
 

@@ -1,16 +1,21 @@
-//! Pods, nodes and their placement rules, as the scheduler and its plugins read them.
+//! Pods, nodes and their placement rules, as the scheduler reads them.
 
 mod gang;
+mod host_ports;
 mod node;
 mod nomination;
-pub mod placement;
+pub(crate) mod placement;
 mod pod;
 mod refusal;
-pub(crate) mod state;
+
+use std::collections::BTreeMap;
 
 pub use gang::Gang;
-pub use node::NodeInfo;
+pub(crate) use node::NodeInfo;
 pub use nomination::Nomination;
-pub use pod::PodInfo;
-pub use refusal::{Refusal, Unschedulable};
-pub use state::ClusterState;
+pub(crate) use pod::{PodInfo, bound_node, has_ended, scheduler_name};
+pub use refusal::Refusal;
+pub(crate) use refusal::Unschedulable;
+
+/// The labels of each namespace, by its name.
+pub(crate) type NamespaceLabels = BTreeMap<String, BTreeMap<String, String>>;

@@ -9,5 +9,5 @@ pub struct Nomination {
     /// The node.
     pub node: String,
     /// The pods to evict. Empty if terminating pods already free enough resources.
-    pub victims: Vec<Arc<PodInfo>>,
+    pub(crate) victims: Vec<Arc<PodInfo>>,
 }

@@ -3,7 +3,6 @@
 use crate::Amounts;
 use crate::amounts::narrow;
 use crate::placement::Placement;
-use quorate_kinds::runtime_class::READS_ANNOTATION;
 use quorate_kinds::{Pod, PodSpec, Toleration};
 use quorate_resources::pod::{self, view};
 use quorate_resources::{Object, Typed};
@@ -14,34 +13,33 @@ use std::sync::Arc;
 
 /// The part of a pod that scheduling depends on.
 #[derive(Clone, Debug)]
-pub struct PodInfo {
+pub(crate) struct PodInfo {
     /// The object it was read from. The binding is written only if the object has not changed
     /// since.
-    pub object: Arc<Object>,
+    pub(crate) object: Arc<Object>,
     /// Namespace and name.
-    pub key: ObjectKey,
+    pub(crate) key: ObjectKey,
     /// Its resource requests.
-    pub requests: Amounts,
+    pub(crate) requests: Amounts,
     /// Its node selector.
-    pub node_selector: BTreeMap<String, String>,
+    pub(crate) node_selector: BTreeMap<String, String>,
     /// Its tolerations.
-    pub tolerations: Vec<Toleration>,
+    pub(crate) tolerations: Vec<Toleration>,
     /// Its `runtimeClassName`: the executor that it needs.
-    pub runtime_class: Option<String>,
+    pub(crate) runtime_class: Option<String>,
     /// Its controller. The pods of one controller are spread over the nodes.
-    pub controller: Option<Uid>,
+    pub(crate) controller: Option<Uid>,
     /// Its priority. Pods of higher priority are placed first.
-    pub priority: i32,
+    pub(crate) priority: i32,
     /// Whether pods of lower priority may be evicted for it.
-    pub preempts: bool,
+    pub(crate) preempts: bool,
     /// Its affinity and topology spread constraints.
-    pub placement: Placement,
+    pub(crate) placement: Placement,
 }
 
 impl PodInfo {
     /// Reads a pod; `None` without a specification.
-    #[must_use]
-    pub fn read(pod: &Typed<Pod>) -> Option<Self> {
+    pub(crate) fn read(pod: &Typed<Pod>) -> Option<Self> {
         Some(Self::of(&pod.object, pod.spec.as_ref()?))
     }
 
@@ -81,19 +79,14 @@ impl PodInfo {
     }
 
     fn of(object: &Arc<Object>, spec: &PodSpec) -> Self {
-        let runtime_class = pod::runtime_class(object).map(str::to_owned);
-        let mut node_selector = spec.node_selector.clone().unwrap_or_default();
-        if runtime_class.is_some() && runtime_class != spec.runtime_class_name {
-            node_selector.insert(READS_ANNOTATION.to_owned(), "true".to_owned());
-        }
         let metadata = &object.metadata;
         Self {
             object: Arc::clone(object),
             key: metadata.key(),
             requests: requests(object),
-            node_selector: node_selector.into_iter().collect(),
+            node_selector: spec.node_selector.clone().unwrap_or_default(),
             tolerations: spec.tolerations.clone().unwrap_or_default(),
-            runtime_class,
+            runtime_class: pod::runtime_class(object).map(str::to_owned),
             controller: metadata.controller().map(|owner| owner.uid.clone()),
             priority: spec.priority.unwrap_or(0),
             preempts: spec.preemption_policy.as_deref() != Some("Never"),
@@ -102,10 +95,33 @@ impl PodInfo {
     }
 
     /// Whether it is being deleted.
-    #[must_use]
-    pub fn is_leaving(&self) -> bool {
+    pub(crate) fn is_leaving(&self) -> bool {
         self.object.metadata.is_deleting()
     }
+
+    /// What Kubernetes' scores assume if the pod requests no CPU or memory: a tenth of a core and 200 MiB. Without
+    /// this, all such pods would go to one node.
+    #[inline]
+    pub(crate) fn assumed(&self) -> Amounts {
+        let unless = |requested: i64, amount: i64| if requested == 0 { amount } else { 0 };
+        Amounts {
+            cpu_milli: unless(self.requests.cpu_milli, 100),
+            memory_bytes: unless(self.requests.memory_bytes, 200 << 20),
+            pods: 0,
+        }
+    }
+}
+
+pub(crate) fn bound_node(pod: &Object) -> Option<&str> {
+    view::spec(pod).bound_node()
+}
+
+pub(crate) fn has_ended(pod: &Object) -> bool {
+    view::status(pod).has_ended()
+}
+
+pub(crate) fn scheduler_name(pod: &Object) -> &str {
+    view::spec(pod).scheduler_name().unwrap_or("default-scheduler")
 }
 
 /// The requests of CPU and memory, and one pod.

@@ -7,11 +7,11 @@ pub use quorate_planner::Refusal;
 
 /// Why no node can take a pod: the reasons, each with the number of nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unschedulable {
+pub(crate) struct Unschedulable {
     /// Number of nodes.
-    pub nodes: usize,
+    pub(crate) nodes: usize,
     /// Nodes by reason.
-    pub reasons: BTreeMap<Refusal, usize>,
+    pub(crate) reasons: BTreeMap<Refusal, usize>,
 }
 
 impl fmt::Display for Unschedulable {

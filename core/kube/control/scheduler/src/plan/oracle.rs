@@ -1,29 +1,34 @@
 //! The rules between pods as Kubernetes defines them, without any index: what tests compare the planner with.
 
 use crate::demand::Demand;
-use crate::filters::{NodeAffinity, NodeSelector, Taints};
+use crate::model::NamespaceLabels;
 use crate::placement::PodTerm;
-use crate::{ClusterState, Filter, NodeInfo, PodInfo};
+use crate::plugins::NodeCheck::{self, NodeAffinity, NodeSelector, Taints};
+use crate::{NodeInfo, PodInfo};
 use std::collections::BTreeMap;
 
-pub(super) fn meets_affinity(state: &ClusterState, pod: &PodInfo, node: &NodeInfo) -> bool {
-    let others = || state.nodes.iter().flat_map(|host| host.pods.iter().map(move |it| (host, it)));
+pub(super) fn meets_affinity(nodes: &[NodeInfo], pod: &PodInfo, node: &NodeInfo) -> bool {
+    let namespaces = NamespaceLabels::new();
+    let others = || nodes.iter().flat_map(|host| host.pods.iter().map(move |it| (host, it)));
     let labelled = |host: &NodeInfo, term: &PodTerm| host.labels.contains_key(&term.topology);
     let beside = |host: &NodeInfo, term: &PodTerm| {
         labelled(host, term) && host.labels.get(&term.topology) == node.labels.get(&term.topology)
     };
     let repels = |host: &NodeInfo, one: &PodInfo, other: &PodInfo| {
-        one.placement.apart.iter().any(|term| beside(host, term) && term.matches(other, state))
+        one.placement
+            .apart
+            .iter()
+            .any(|term| beside(host, term) && term.matches(other, &namespaces))
     };
     let near = &pod.placement.near;
-    let attracts = |other: &PodInfo| near.iter().all(|term| term.matches(other, state));
+    let attracts = |other: &PodInfo| near.iter().all(|term| term.matches(other, &namespaces));
     let hosts = || others().filter(|(_, other)| attracts(other)).map(|(host, _)| host);
     let first = attracts(pod) && !hosts().any(|host| near.iter().any(|term| labelled(host, term)));
     near.iter().all(|term| first && labelled(node, term) || hosts().any(|host| beside(host, term)))
         && !others().any(|(host, other)| repels(host, pod, other) || repels(host, other, pod))
 }
 
-pub(super) fn meets_spread(state: &ClusterState, pod: &PodInfo, node: &NodeInfo) -> bool {
+pub(super) fn meets_spread(nodes: &[NodeInfo], pod: &PodInfo, node: &NodeInfo) -> bool {
     let rules = &pod.placement.spread;
     rules.iter().zip(Demand::read(&pod.object).policies).all(|(rule, policy)| {
         let count = |other: &PodInfo| {
@@ -32,8 +37,8 @@ pub(super) fn meets_spread(state: &ClusterState, pod: &PodInfo, node: &NodeInfo)
             i64::from(matches && other.key.namespace == pod.key.namespace && !other.is_leaving())
         };
         let mut domains = BTreeMap::<&String, i64>::new();
-        for host in &state.nodes {
-            let passes = |filter: &dyn Filter| filter.filter(pod, host).is_ok();
+        for host in nodes {
+            let passes = |filter: &NodeCheck| filter.filter(pod, host).is_ok();
             if rules.iter().all(|rule| host.labels.contains_key(&rule.topology))
                 && (!policy.affinity || passes(&NodeAffinity) && passes(&NodeSelector))
                 && (!policy.taints || passes(&Taints))

@@ -1,12 +1,14 @@
 //! Property tests over random clusters: compares the planner, which caches counts, with the plain
 //! definitions, which evaluate everything for each node.
 
+use super::support::{cluster_of, plan};
 use super::*;
+use crate::NodeInfo;
 use crate::Nomination;
 use crate::cluster::ZONE;
 use crate::planner::Group;
 use crate::planner::{Outcome, Planner};
-use crate::{Decision, NodeInfo, Profile, plan};
+use crate::plugins::{NodeCheck, fit};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use quorate_kinds::{Node, Pod};
@@ -128,20 +130,20 @@ pub(super) fn pods() -> impl Strategy<Value = Vec<PodInfo>> {
 }
 
 /// The nodes that pass every filter.
-fn feasible(state: &ClusterState, pod: &PodInfo) -> Vec<String> {
-    let profile = Profile::default();
+fn feasible(nodes: &[NodeInfo], pod: &PodInfo) -> Vec<String> {
     let passes = |node: &&NodeInfo| {
-        profile.filters.iter().all(|filter| filter.filter(pod, node).is_ok())
-            && oracle::meets_affinity(state, pod, node)
-            && oracle::meets_spread(state, pod, node)
+        NodeCheck::DEFAULT.iter().all(|filter| filter.filter(pod, node).is_ok())
+            && fit::check(pod, node).is_ok()
+            && oracle::meets_affinity(nodes, pod, node)
+            && oracle::meets_spread(nodes, pod, node)
     };
-    state.nodes.iter().filter(passes).map(|node| node.name.clone()).collect()
+    nodes.iter().filter(passes).map(|node| node.name.clone()).collect()
 }
 
-fn node_of(decision: &Decision) -> Option<&str> {
-    match decision {
-        Decision::Bind { node, .. } => Some(node),
-        Decision::Unschedulable { .. } => None,
+fn node_of(placed: &Placed) -> Option<&str> {
+    match placed {
+        Placed::Bound(node) => Some(node),
+        Placed::Pending(..) | Placed::Reserved => None,
     }
 }
 
@@ -158,13 +160,12 @@ pub(super) fn seeded() -> ProptestConfig {
 
 /// Places the pods one by one and checks each decision with the filters, then compares with placing
 /// them together.
-fn check(nodes: Vec<NodeInfo>, pods: Vec<PodInfo>) -> Result<(), TestCaseError> {
-    let mut state = ClusterState { nodes, ..ClusterState::default() };
-    let mut together = state.clone();
+fn check(mut nodes: Vec<NodeInfo>, pods: Vec<PodInfo>) -> Result<(), TestCaseError> {
+    let mut together = nodes.clone();
     let mut placed = Vec::new();
     for pod in pods.clone() {
-        let feasible = feasible(&state, &pod);
-        let decision = plan(&mut state, vec![pod.clone()], &Profile::default()).remove(0);
+        let feasible = feasible(&nodes, &pod);
+        let decision = plan(&SchedulerProfile::default(), &mut nodes, vec![pod.clone()]).remove(0);
         if let Some(node) = node_of(&decision) {
             prop_assert!(feasible.iter().any(|one| one == node), "{node}: {pod:?}");
         } else {
@@ -172,12 +173,12 @@ fn check(nodes: Vec<NodeInfo>, pods: Vec<PodInfo>) -> Result<(), TestCaseError> 
         }
         placed.push(node_of(&decision).map(str::to_owned));
     }
-    for node in &state.nodes {
+    for node in &nodes {
         prop_assert!(node.requested.cpu_milli <= node.allocatable.cpu_milli);
         prop_assert!(node.requested.pods <= node.allocatable.pods);
     }
-    let alone = placed_by_the_loop(together.clone(), pods.clone());
-    let decisions = plan(&mut together, pods, &Profile::default());
+    let alone = placed_by_the_loop(&together, pods.clone());
+    let decisions = plan(&SchedulerProfile::default(), &mut together, pods);
     let at_once: Vec<_> = decisions.iter().map(|one| node_of(one).map(str::to_owned)).collect();
     prop_assert_eq!(&at_once, &placed);
     prop_assert_eq!(alone, placed);
@@ -192,14 +193,14 @@ fn best(group: &Group, nodes: &[NodeInfo]) -> Option<String> {
 
 /// Where the pods go if only that part of the pods on nodes is kept that matters to others, as in
 /// the scheduler's loop. Each time it has to be the node with the highest score.
-fn placed_by_the_loop(state: ClusterState, pods: Vec<PodInfo>) -> Vec<Option<String>> {
-    let mut cluster = Cluster::new(state);
+fn placed_by_the_loop(nodes: &[NodeInfo], pods: Vec<PodInfo>) -> Vec<Option<String>> {
+    let mut cluster = cluster_of(nodes);
     cluster.keeps_all = false;
     let profile = SchedulerProfile::default();
     let mut planner = Planner::new(profile.clone());
     let place = |pod: PodInfo| {
         let pod = Arc::new(profile.read(pod));
-        let best = best(&planner.examine(&cluster, &pod), &cluster.state.nodes);
+        let best = best(&planner.examine(&cluster, &pod), &cluster.nodes);
         let found = match planner.place(&mut cluster, vec![pod]).remove(0).1 {
             Outcome::Node { name, .. } => Some(name),
             Outcome::Nowhere { .. } => None,
@@ -238,28 +239,27 @@ fn affinity_ignores_pods_on_nodes_without_the_topology_key() {
     check(nodes, vec![there(0, "n0", 0), pod(1, 0, 0, &spec)]).unwrap();
 }
 
-/// The state without some pods of one node.
-fn without(state: &ClusterState, node: &str, gone: impl Fn(&PodInfo) -> bool) -> ClusterState {
-    let mut state = state.clone();
-    for one in state.nodes.iter_mut().filter(|one| one.name == node) {
-        let left = one.pods.iter().filter(|pod| !gone(pod)).cloned().collect();
-        *one = one.with_pods(left);
+/// The nodes without some pods of one of them.
+fn without(nodes: &[NodeInfo], node: &str, gone: impl Fn(&PodInfo) -> bool) -> Vec<NodeInfo> {
+    let mut nodes = nodes.to_vec();
+    for one in nodes.iter_mut().filter(|one| one.name == node) {
+        one.pods.retain(|pod| !gone(pod));
     }
-    state
+    cluster_of(&nodes).nodes
 }
 
 /// Checks whether room is made for a pod that fits nowhere, by trying each node without its pods of
 /// lower priority.
 fn check_room(
-    state: &ClusterState,
+    nodes: &[NodeInfo],
     pod: &PodInfo,
     room: Option<&Nomination>,
 ) -> Result<(), TestCaseError> {
     let fits = |node: &str, gone: &dyn Fn(&PodInfo) -> bool| {
-        feasible(&without(state, node, gone), pod).iter().any(|one| one == node)
+        feasible(&without(nodes, node, gone), pod).iter().any(|one| one == node)
     };
     let is_weaker = |other: &PodInfo| other.priority < pod.priority;
-    let possible = state.nodes.iter().any(|node| fits(&node.name, &is_weaker));
+    let possible = nodes.iter().any(|node| fits(&node.name, &is_weaker));
     prop_assert_eq!(room.is_some(), possible, "{:?}", pod);
     if let Some(room) = room {
         let is_victim = |other: &PodInfo| room.victims.iter().any(|victim| victim.key == other.key);
@@ -281,15 +281,14 @@ proptest! {
 
     /// Pods are evicted if and only if that makes room for a pod of higher priority.
     #[test]
-    fn preemption_succeeds_whenever_evictions_can_make_room(nodes in nodes(), pods in pods(), order in 0u64..) {
-        let mut state = ClusterState { nodes, ..ClusterState::default() };
+    fn preemption_succeeds_whenever_evictions_can_make_room(mut nodes in nodes(), pods in pods(), order in 0u64..) {
         for (number, mut pod) in pods.into_iter().enumerate() {
             pod.priority = i32::from((order >> (number % 60)) & 1 == 1);
-            let before = state.clone();
-            let decision = plan(&mut state, vec![pod.clone()], &Profile::default()).remove(0);
-            if let Decision::Unschedulable { room, .. } = decision {
-                state = before;
-                check_room(&state, &pod, room.as_ref())?;
+            let before = nodes.clone();
+            let decision = plan(&SchedulerProfile::default(), &mut nodes, vec![pod.clone()]).remove(0);
+            if let Placed::Pending(_, room) = decision {
+                nodes = before;
+                check_room(&nodes, &pod, room.as_ref())?;
             }
         }
     }

@@ -1,7 +1,9 @@
+use super::support::plan;
 use super::*;
 use crate::Amounts;
+use crate::NodeInfo;
 use crate::placement::Placement;
-use crate::{Decision, NodeFilter, NodeInfo, PreFilter, Profile, plan};
+use crate::plugins::runtime_class::RUNTIME_LABEL_PREFIX;
 use proptest::prelude::*;
 use quorate_kinds::{Taint, Toleration};
 use quorate_resources::Object;
@@ -32,28 +34,24 @@ fn node(name: &str, cpu_milli: i64) -> NodeInfo {
     }
 }
 
-fn cluster(nodes: Vec<NodeInfo>) -> ClusterState {
-    ClusterState { nodes, ..ClusterState::default() }
-}
-
 fn decide_one(node: NodeInfo, pod: PodInfo) -> Result<String, String> {
-    place(&mut cluster(vec![node]), vec![pod]).remove(0)
+    place(&mut vec![node], vec![pod]).remove(0)
 }
 
 #[test]
 fn pods_of_one_controller_spread_over_the_nodes() {
-    let nodes = ["a", "b", "c"].map(|name| node(name, 4000)).to_vec();
+    let mut nodes = ["a", "b", "c"].map(|name| node(name, 4000)).to_vec();
     let pods = (0..6).map(|n| pod(&format!("p{n}"), 100)).collect();
-    let mut where_to: Vec<_> = place(&mut cluster(nodes), pods).into_iter().flatten().collect();
+    let mut where_to: Vec<_> = place(&mut nodes, pods).into_iter().flatten().collect();
     where_to.sort();
     assert_eq!(where_to, ["a", "a", "b", "b", "c", "c"]);
 }
 
 #[test]
 fn a_batch_does_not_overcommit_and_says_why() {
-    let mut state = cluster(vec![node("a", 1000), node("b", 500)]);
+    let mut nodes = vec![node("a", 1000), node("b", 500)];
     let pods = (0..4).map(|n| pod(&format!("p{n}"), 500)).collect();
-    let placed = place(&mut state, pods);
+    let placed = place(&mut nodes, pods);
     assert_eq!(placed.iter().flatten().count(), 3);
     assert_eq!(placed[3], Err("0/2 nodes are available: 2 Insufficient cpu.".into()));
 }
@@ -74,7 +72,7 @@ fn each_filter_rejects_with_its_own_reason() {
     guest.runtime_class = Some("wasm".into());
     assert!(decide_one(node("a", 1000), guest.clone()).unwrap_err().contains("\"wasm\""));
     let mut able = node("a", 1000);
-    able.labels.insert(format!("{}wasm", crate::filters::RUNTIME_LABEL_PREFIX), "true".into());
+    able.labels.insert(format!("{RUNTIME_LABEL_PREFIX}wasm"), "true".into());
     assert_eq!(decide_one(able.clone(), guest.clone()), Ok("a".into()));
     for (kind, value, fits) in
         [("wasm", "true", [false, true]), ("process", "default", [true, false])]
@@ -129,21 +127,21 @@ fn pod_of(name: &str, priority: i32) -> PodInfo {
 }
 
 /// Two nodes in each of two zones.
-fn zones() -> ClusterState {
+fn zones() -> Vec<NodeInfo> {
     let in_zone = |(name, zone): (&str, &str)| {
         let labels = [("zone", zone), ("host", name)].map(|(k, v)| (k.to_owned(), v.to_owned()));
         NodeInfo { labels: labels.into(), ..node(name, 1000) }
     };
-    let nodes = [("a1", "a"), ("a2", "a"), ("b1", "b"), ("b2", "b")].map(in_zone).to_vec();
-    cluster(nodes)
+    [("a1", "a"), ("a2", "a"), ("b1", "b"), ("b2", "b")].map(in_zone).to_vec()
 }
 
-fn place(state: &mut ClusterState, pods: Vec<PodInfo>) -> Vec<Result<String, String>> {
-    let told = |decision| match decision {
-        Decision::Bind { node, .. } => Ok(node),
-        Decision::Unschedulable { why, .. } => Err(why.to_string()),
+fn place(nodes: &mut Vec<NodeInfo>, pods: Vec<PodInfo>) -> Vec<Result<String, String>> {
+    let told = |placed| match placed {
+        Placed::Bound(node) => Ok(node),
+        Placed::Pending(verdict, _) => Err(verdict.why.to_string()),
+        Placed::Reserved => panic!("the profile has no plugin that could make a pod wait"),
     };
-    plan(state, pods, &Profile::default()).into_iter().map(told).collect()
+    plan(&SchedulerProfile::default(), nodes, pods).into_iter().map(told).collect()
 }
 
 fn term(app: &str, topology: &str) -> Value {
@@ -172,19 +170,19 @@ fn pod_affinity_and_anti_affinity_hold_within_one_batch() {
     let required = "requiredDuringSchedulingIgnoredDuringExecution";
     let apart = json!({"affinity": {"podAntiAffinity": {required: term("db", "zone")}}});
     let near = json!({"affinity": {"podAffinity": {required: term("db", "zone")}}});
-    let mut state = zones();
+    let mut nodes = zones();
     let pods = (0..3).map(|n| described(&format!("db{n}"), "db", apart.clone())).collect();
-    let placed = place(&mut state, pods);
+    let placed = place(&mut nodes, pods);
     assert_eq!(placed[..2], [Ok("a1".into()), Ok("b1".into())]);
     assert!(placed[2].as_ref().unwrap_err().contains("anti-affinity rules"), "{placed:?}");
     // The anti-affinity of an existing pod counts, though the new pod has none.
     let plain = described("db3", "db", json!({}));
-    assert!(place(&mut state, vec![plain])[0].is_err());
-    let mut state = zones();
-    let lonely = place(&mut state, vec![described("web", "web", near.clone())]).remove(0);
+    assert!(place(&mut nodes, vec![plain])[0].is_err());
+    let mut nodes = zones();
+    let lonely = place(&mut nodes, vec![described("web", "web", near.clone())]).remove(0);
     assert!(lonely.unwrap_err().contains("didn't match pod affinity rules"));
     let first = vec![described("db0", "db", near.clone()), described("web", "web", near)];
-    let together = place(&mut state, first);
+    let together = place(&mut nodes, first);
     assert!(together.iter().all(|placed| placed.as_ref().is_ok_and(|node| node.starts_with('a'))));
 }
 
@@ -195,55 +193,71 @@ fn pods_are_spread_as_evenly_as_they_ask_for() {
         "maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule",
         "labelSelector": selector,
     }]});
-    let mut state = zones();
-    state.nodes[2].unschedulable = true;
-    state.nodes[3].unschedulable = true;
+    let mut nodes = zones();
+    nodes[2].unschedulable = true;
+    nodes[3].unschedulable = true;
     let pods = (0..2).map(|n| described(&format!("p{n}"), "web", rule.clone())).collect();
-    let placed = place(&mut state, pods);
+    let placed = place(&mut nodes, pods);
     assert!(placed[0].is_ok());
     assert!(placed[1].as_ref().unwrap_err().contains("topology spread constraints"), "{placed:?}");
 }
 
 #[test]
 fn a_pod_runs_where_its_volume_is() {
-    let claim = json!({"claimName": "data"});
-    let spec = json!({"volumes": [{"name": "v", "persistentVolumeClaim": claim}]});
-    let host = json!({"nodeSelectorTerms": [
-        {"matchExpressions": [{"key": "host", "operator": "In", "values": ["b2"]}]},
-    ]});
-    let mut state = zones();
-    let terms = crate::placement::node_terms(&serde_json::from_value(host).unwrap());
-    state.claims.insert(ObjectKey::namespaced("d", "data"), terms);
-    assert_eq!(place(&mut state, vec![described("p", "db", spec)]), [Ok("b2".into())]);
+    let node = |name: &str| {
+        json!({
+            "apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": {"host": name}},
+            "status": {
+                "allocatable": {"cpu": "1", "memory": "1Gi", "pods": "10"},
+                "conditions": [{"type": "Ready", "status": "True"}],
+            },
+        })
+    };
+    let host = json!({"matchExpressions": [{"key": "host", "operator": "In", "values": ["b"]}]});
+    let volume = json!({
+        "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "v"},
+        "spec": {
+            "claimRef": {"namespace": "d", "name": "data", "uid": "data"},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [host]}},
+        },
+    });
+    let claim = json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim",
+        "metadata": {"namespace": "d", "name": "data", "uid": "data"}, "spec": {"volumeName": "v"},
+    });
+    let pod = json!({
+        "apiVersion": "v1", "kind": "Pod", "metadata": {"namespace": "d", "name": "p"},
+        "spec": {
+            "containers": [{"name": "main", "image": "db"}],
+            "volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}],
+        },
+    });
+    let objects = [node("a"), node("b"), node("c"), volume, claim, pod];
+    let planned = SchedulerProfile::default().plan_objects(objects).unwrap();
+    assert_eq!(planned[&ObjectKey::namespaced("d", "p")].node.as_deref(), Some("b"), "{planned:?}");
 }
 
 #[test]
 fn preemption_evicts_the_fewest_pods_of_the_lowest_priority() {
-    let mut state = cluster(["a", "b"].map(|name| node(name, 300)).to_vec());
+    let mut nodes = ["a", "b"].map(|name| node(name, 300)).to_vec();
     for (at, name, priority) in
         [(0, "a0", 5), (0, "a1", 5), (0, "a2", 5), (1, "b0", 1), (1, "b1", 5), (1, "b2", 2)]
     {
-        state.nodes[at].add(Arc::new(pod_of(name, priority)));
+        nodes[at].pods.push(Arc::new(pod_of(name, priority)));
     }
-    let before = state.nodes.iter().map(|node| node.requested).collect::<Vec<_>>();
     let urgent =
         PodInfo { requests: Amounts { cpu_milli: 200, ..pod("x", 0).requests }, ..pod_of("x", 9) };
-    let ask =
-        |state: &mut ClusterState, pod: PodInfo| match plan(state, vec![pod], &Profile::default())
-            .remove(0)
-        {
-            Decision::Unschedulable { room, .. } => room,
-            Decision::Bind { .. } => panic!("there was room"),
-        };
-    let room = ask(&mut state.clone(), urgent.clone()).unwrap();
+    let ask = |pod: PodInfo| match plan(&SchedulerProfile::default(), &mut nodes.clone(), vec![pod])
+        .remove(0)
+    {
+        Placed::Pending(_, nomination) => nomination,
+        other => panic!("there was room: {other:?}"),
+    };
+    let room = ask(urgent.clone()).unwrap();
     let victims: Vec<&str> = room.victims.iter().map(|pod| pod.key.name.as_str()).collect();
     assert_eq!((room.node.as_str(), victims), ("b", vec!["b2", "b0"]));
-    assert_eq!(state.nodes.iter().map(|node| node.requested).collect::<Vec<_>>(), before);
-    assert!(ask(&mut state, PodInfo { preempts: false, ..urgent.clone() }).is_none());
-    assert!(
-        ask(&mut state, PodInfo { priority: 1, ..urgent }).is_none(),
-        "nobody is less important"
-    );
+    assert!(ask(PodInfo { preempts: false, ..urgent.clone() }).is_none());
+    assert!(ask(PodInfo { priority: 1, ..urgent }).is_none(), "nobody is less important");
 }
 
 proptest! {
@@ -255,55 +269,18 @@ proptest! {
         sizes in proptest::collection::vec(0i64..2000, 1..6),
         asks in proptest::collection::vec(1i64..1500, 0..40),
     ) {
-        let nodes = sizes.iter().enumerate().map(|(n, size)| node(&format!("n{n}"), *size)).collect();
-        let mut state = cluster(nodes);
+        let mut nodes: Vec<_> = sizes.iter().enumerate().map(|(n, size)| node(&format!("n{n}"), *size)).collect();
         for (n, ask) in asks.into_iter().enumerate() {
-            let fits = state.nodes.iter().any(|node| {
+            let fits = nodes.iter().any(|node| {
                 node.requested.cpu_milli + ask <= node.allocatable.cpu_milli
                     && node.requested.pods < node.allocatable.pods
             });
-            let placed = place(&mut state, vec![pod(&format!("p{n}"), ask)]);
+            let placed = place(&mut nodes, vec![pod(&format!("p{n}"), ask)]);
             prop_assert_eq!(placed[0].is_ok(), fits);
-            for node in &state.nodes {
+            for node in &nodes {
                 prop_assert!(node.requested.cpu_milli <= node.allocatable.cpu_milli);
                 prop_assert!(node.requested.pods <= node.allocatable.pods);
             }
         }
     }
-}
-
-#[derive(Debug)]
-struct Incomplete;
-
-impl PreFilter for Incomplete {
-    fn name(&self) -> &'static str {
-        "Incomplete"
-    }
-}
-
-#[test]
-#[should_panic(expected = "plugin Incomplete must implement PreFilter::pre_filter")]
-fn a_pre_filter_without_its_method_panics_instead_of_recursing() {
-    drop(Incomplete.pre_filter(&pod("p", 1), &ClusterState::default()));
-}
-
-#[test]
-#[expect(deprecated, reason = "the former method stays usable")]
-fn a_pre_filter_may_implement_and_call_the_former_method() {
-    #[derive(Debug)]
-    struct Former;
-
-    impl PreFilter for Former {
-        fn name(&self) -> &'static str {
-            "Former"
-        }
-
-        fn look<'a>(&self, pod: &'a PodInfo, state: &'a ClusterState) -> Option<NodeFilter<'a>> {
-            // The built-in filter implements only `pre_filter`.
-            assert!(crate::filters::Volumes.look(pod, state).is_none());
-            Some(Box::new(|_| Ok(())))
-        }
-    }
-
-    assert!(Former.pre_filter(&pod("p", 1), &ClusterState::default()).is_some());
 }

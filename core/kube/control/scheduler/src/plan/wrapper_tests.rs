@@ -1,12 +1,10 @@
 //! A wrapped built-in plugin decides as the plugin itself does.
 
 use super::random_tests::{nodes, pods, seeded};
+use super::support::{cluster_of, plan};
 use super::*;
-use crate::filters::{PodAffinity, TopologySpread};
-use crate::{
-    BuiltIn, BuiltInState, Decision, NodeInfo, NodeView, Plugin, PodView, PreFilter, Refusal,
-    ScoringStrategy,
-};
+use crate::entry::PodEntry;
+use crate::{BuiltIn, BuiltInState, NodeInfo, NodeView, Plugin, PodView, Refusal, ScoringStrategy};
 use proptest::prelude::*;
 use proptest::sample::subsequence;
 
@@ -63,17 +61,17 @@ fn profiles() -> impl Strategy<Value = [SchedulerProfile; 2]> {
 /// For each pod its node, or its nominated node and the victims there.
 fn placements(
     profile: &SchedulerProfile,
-    state: &mut ClusterState,
+    nodes: &mut Vec<NodeInfo>,
     pods: Vec<PodInfo>,
 ) -> Vec<Vec<String>> {
-    let names = |decision| match decision {
-        Decision::Bind { node, .. } => vec![node],
-        Decision::Unschedulable { room: None, .. } => Vec::new(),
-        Decision::Unschedulable { room: Some(room), .. } => {
+    let names = |placed| match placed {
+        Placed::Bound(node) => vec![node],
+        Placed::Pending(_, None) | Placed::Reserved => Vec::new(),
+        Placed::Pending(_, Some(room)) => {
             room.victims.iter().map(|pod| pod.key.name.clone()).chain([room.node]).collect()
         }
     };
-    profile.plan(state, pods).into_iter().map(names).collect()
+    plan(profile, nodes, pods).into_iter().map(names).collect()
 }
 
 #[test]
@@ -87,42 +85,40 @@ proptest! {
 
     #[test]
     fn wrapping_changes_no_placement(nodes in nodes(), pods in pods(), profiles in profiles()) {
-        let state = ClusterState { nodes, ..ClusterState::default() };
-        let [wrapped, plain] = profiles.map(|it| placements(&it, &mut state.clone(), pods.clone()));
+        let [wrapped, plain] = profiles.map(|it| placements(&it, &mut nodes.clone(), pods.clone()));
         prop_assert_eq!(wrapped, plain);
     }
 
     #[test]
-    fn wrapping_changes_no_preemption(nodes in nodes(), pods in pods(), profiles in profiles()) {
-        let mut state = ClusterState { nodes, ..ClusterState::default() };
+    fn wrapping_changes_no_preemption(mut nodes in nodes(), pods in pods(), profiles in profiles()) {
         for (number, pod) in (0..).zip(pods) {
             let pod = vec![PodInfo { priority: number % 3, ..pod }];
-            let wrapped = placements(&profiles[0], &mut state.clone(), pod.clone());
-            prop_assert_eq!(wrapped, placements(&profiles[1], &mut state, pod));
+            let wrapped = placements(&profiles[0], &mut nodes.clone(), pod.clone());
+            prop_assert_eq!(wrapped, placements(&profiles[1], &mut nodes, pod));
         }
     }
 
     #[test]
-    fn a_wrapper_overrules_its_plugin(nodes in nodes(), pods in pods()) {
+    fn a_wrapper_overrules_its_plugin(mut nodes in nodes(), pods in pods()) {
         let profile = wrapped(&SchedulerProfile::default(), BuiltIn::NAMES, false);
-        let mut state = ClusterState { nodes, ..ClusterState::default() };
-        for node in placements(&profile, &mut state, pods) {
-            prop_assert_eq!(node.is_empty(), state.nodes.is_empty());
+        for node in placements(&profile, &mut nodes, pods) {
+            prop_assert_eq!(node.is_empty(), nodes.is_empty());
         }
     }
 
     #[test]
-    fn pre_filters_work_outside_the_scheduler(nodes in nodes(), mut pods in pods()) {
-        let mut state = ClusterState { nodes, ..ClusterState::default() };
+    fn a_built_in_filter_agrees_with_the_definition(mut nodes in nodes(), mut pods in pods()) {
+        let profile = SchedulerProfile::default();
         let pending = pods.split_off(pods.len().saturating_sub(4));
-        SchedulerProfile::default().plan(&mut state, pods);
-        let unknown = state.nodes.first().map(|it| NodeInfo { name: "new".into(), ..it.clone() });
+        plan(&profile, &mut nodes, pods);
+        let cluster = cluster_of(&nodes);
+        let plugins = ["InterPodAffinity", "PodTopologySpread"].map(|name| BuiltIn::of(&profile, name));
         for pod in &pending {
-            let filters = [PodAffinity.pre_filter(pod, &state), TopologySpread.pre_filter(pod, &state)];
-            for node in state.nodes.iter().chain(&unknown) {
-                let found = filters.each_ref().map(|it| it.as_ref().is_none_or(|it| it(node).is_ok()));
-                let expected = [oracle::meets_affinity(&state, pod, node), oracle::meets_spread(&state, pod, node)];
-                prop_assert_eq!(found, expected);
+            let entry = PodEntry::new(pod.clone());
+            for (view, node) in cluster.node_views().zip(&nodes) {
+                let passes = |plugin: &BuiltIn| plugin.filter(&BuiltInState::default(), PodView::new(&entry), view).is_ok();
+                let expected = [oracle::meets_affinity(&nodes, pod, node), oracle::meets_spread(&nodes, pod, node)];
+                prop_assert_eq!(plugins.each_ref().map(passes), expected);
             }
         }
     }

@@ -10,7 +10,7 @@ use super::score_bounds::VisitLimitExceeded;
 use super::siblings::Siblings;
 use super::{FitError, FitErrorKind, pod_affinity, topology_spread, volume_binding};
 use crate::Unschedulable;
-use crate::cluster::{Cluster, Domains, Sections};
+use crate::cluster::{ClusterState, Domains, Sections};
 use crate::entry::PodEntry;
 use crate::framework::{CycleState, PodView, SchedulerProfile, Weight};
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,7 +56,7 @@ struct Scored {
 
 impl Group {
     pub(crate) fn new(
-        cluster: &Cluster,
+        cluster: &ClusterState,
         profile: &SchedulerProfile,
         pod: &PodEntry,
         nodes: &[OwnPoints],
@@ -106,7 +106,7 @@ impl Group {
     }
 
     /// The effects of other pods and of claims on the nodes' points.
-    fn inter_pod<'g>(&'g self, cluster: &'g Cluster) -> InterPodPoints<'g> {
+    fn inter_pod<'g>(&'g self, cluster: &'g ClusterState) -> InterPodPoints<'g> {
         InterPodPoints {
             rules: &self.rules,
             anti_affinity: &self.anti_affinity,
@@ -117,12 +117,12 @@ impl Group {
     }
 
     /// Adds the points of the rules to the nodes' own points.
-    pub(super) fn add_up(&mut self, cluster: &Cluster, points: &[i64]) {
+    pub(super) fn add_up(&mut self, cluster: &ClusterState, points: &[i64]) {
         self.totals = self.inter_pod(cluster).totals(points);
     }
 
     /// The best node, starting from the nodes' own points.
-    pub(super) fn best(&mut self, cluster: &Cluster, ranking: &mut Ranking) -> Option<usize> {
+    pub(super) fn best(&mut self, cluster: &ClusterState, ranking: &mut Ranking) -> Option<usize> {
         let (mut node_scores, mut visits) = (self.node_scores.take(), self.visits);
         let inter_pod = self.inter_pod(cluster);
         let quickly = match node_scores.is_some() {
@@ -149,7 +149,7 @@ impl Group {
     /// Lets the application's plugins filter and score the remaining nodes.
     pub(super) fn ask_plugins(
         &mut self,
-        cluster: &Cluster,
+        cluster: &ClusterState,
         profile: &SchedulerProfile,
         pod: PodView<'_>,
     ) -> Option<(usize, Vec<CycleState>)> {
@@ -188,14 +188,14 @@ impl Group {
     /// Why a node cannot take a pod of the group; `None` if it can.
     pub(crate) fn refusal(
         &self,
-        cluster: &Cluster,
+        cluster: &ClusterState,
         profile: &SchedulerProfile,
         pod: &PodEntry,
         at: usize,
     ) -> Option<Refused> {
-        let (node, extra) = (&cluster.state.nodes[at], &cluster.extras[at]);
+        let node = &cluster.nodes[at];
         let local = local::check_node(profile, &pod.info, node)
-            .and_then(|()| local::check_free(profile, pod, node, extra));
+            .and_then(|()| local::check_free(profile, pod, node));
         if let Err(refused) = local {
             return Some(refused);
         }
@@ -210,11 +210,11 @@ impl Group {
     /// Combines the reasons of all nodes.
     pub(super) fn verdict(
         &self,
-        cluster: &Cluster,
+        cluster: &ClusterState,
         profile: &SchedulerProfile,
         pod: &PodEntry,
     ) -> FitError {
-        let nodes = cluster.state.nodes.len();
+        let nodes = cluster.nodes.len();
         let (mut reasons, mut plugins) = (BTreeMap::new(), BTreeSet::new());
         for (plugin, why) in (0..nodes).filter_map(|at| self.refusal(cluster, profile, pod, at)) {
             *reasons.entry(why).or_insert(0) += 1;
@@ -227,14 +227,14 @@ impl Group {
     /// The points of a node by plugin.
     pub(crate) fn points(
         &self,
-        cluster: &Cluster,
+        cluster: &ClusterState,
         profile: &SchedulerProfile,
         pod: &PodEntry,
         at: usize,
     ) -> impl Iterator<Item = (&'static str, i64)> {
-        let (node, extra) = (&cluster.state.nodes[at], &cluster.extras[at]);
-        let own = local::node_points(profile, pod, node, extra).into_iter();
-        let own = own.chain(local::free_points(profile, pod, node, extra));
+        let node = &cluster.nodes[at];
+        let own = local::node_points(profile, pod, node).into_iter();
+        let own = own.chain(local::free_points(profile, pod, node));
         let soft = self.rules.iter().filter(|rule| !rule.is_hard());
         let siblings = self.siblings.iter();
         let siblings =
@@ -258,7 +258,7 @@ fn is_local_change(reach: AffectedNodes, domains: &Arc<Domains>, zones: &Arc<Dom
 
 /// All rules about topology domains for the pods of one group, except anti-affinity.
 fn rules(
-    cluster: &Cluster,
+    cluster: &ClusterState,
     profile: &SchedulerProfile,
     pod: &PodEntry,
     nodes: &[OwnPoints],

@@ -1,6 +1,5 @@
 //! Filters and scores that depend on one node alone. Pure.
 
-use crate::cluster::{NodeExtra, assumed};
 use crate::entry::PodEntry;
 use crate::framework::{POINT, SchedulerProfile};
 use crate::plugins::{fit, scores};
@@ -42,9 +41,8 @@ pub(crate) fn check_free(
     profile: &SchedulerProfile,
     pod: &PodEntry,
     node: &NodeInfo,
-    extra: &NodeExtra,
 ) -> Result<(), Refused> {
-    if profile.enabled.ports && pod.demand.ports.iter().any(|port| extra.ports.has(port)) {
+    if profile.enabled.ports && pod.demand.ports.iter().any(|port| node.ports.has(port)) {
         let reason = "node(s) didn't have free ports for the requested pod ports";
         return Err(("NodePorts", Refusal(reason.to_owned())));
     }
@@ -56,9 +54,9 @@ pub(crate) fn check_free(
     if pod.demand.resources.is_empty() {
         return Ok(());
     }
-    let allocatable = &extra.allocatable;
+    let allocatable = &node.other_allocatable;
     for (name, amount) in &pod.demand.resources {
-        let used = extra.requested.get(name).copied().unwrap_or(0);
+        let used = node.other_requested.get(name).copied().unwrap_or(0);
         if *amount > 0 && used.saturating_add(*amount) > allocatable.get(name).copied().unwrap_or(0)
         {
             return Err((fit::NAME, Refusal(format!("Insufficient {name}"))));
@@ -80,7 +78,6 @@ pub(crate) fn node_points(
     profile: &SchedulerProfile,
     pod: &PodEntry,
     node: &NodeInfo,
-    extra: &NodeExtra,
 ) -> Points<3> {
     let weights = profile.weights;
     let avoided = node.taints.iter().filter(|taint| {
@@ -92,17 +89,17 @@ pub(crate) fn node_points(
     [
         ("TaintToleration", POINT * weights.taints * 100 / avoided.saturating_add(1)),
         ("NodeAffinity", POINT * weights.node_affinity * preferred),
-        ("ImageLocality", POINT * weights.images * image_points(pod, extra)),
+        ("ImageLocality", POINT * weights.images * image_points(pod, node)),
     ]
 }
 
 /// The score for images of the pod that the node already has.
-fn image_points(pod: &PodEntry, extra: &NodeExtra) -> i64 {
-    if extra.images.is_empty() {
+fn image_points(pod: &PodEntry, node: &NodeInfo) -> i64 {
+    if node.images.is_empty() {
         return 0;
     }
     let images = &pod.demand.images;
-    let sizes = images.iter().filter_map(|image| extra.images.get(image));
+    let sizes = images.iter().filter_map(|image| node.images.get(image));
     let containers = i64::try_from(images.len()).unwrap_or(1).max(1);
     let (least, most) = (IMAGE_SIZE_RANGE.0, IMAGE_SIZE_RANGE.1 * containers);
     (sizes.copied().fold(0, i64::saturating_add).clamp(least, most) - least) * 100 / (most - least)
@@ -114,11 +111,10 @@ pub(crate) fn free_points(
     profile: &SchedulerProfile,
     pod: &PodEntry,
     node: &NodeInfo,
-    extra: &NodeExtra,
 ) -> Points<2> {
     let weights = profile.weights;
     let info = &pod.info;
-    let used = node.requested.plus(info.requests).plus(extra.assumed).plus(assumed(info));
+    let used = node.requested.plus(info.requests).plus(node.assumed).plus(info.assumed());
     let have = node.allocatable;
     // Divisions dominate the time here, so both scores use the same shares.
     let share = |used: i64, have: i64| percent(used.clamp(0, have.max(0)), have.max(1));
@@ -133,7 +129,7 @@ pub(crate) fn free_points(
             let of = |name: &str| match name {
                 "cpu" => (have.cpu_milli > 0).then_some(cpu),
                 "memory" => (have.memory_bytes > 0).then_some(memory),
-                _ => scalar_use(pod, extra, name)
+                _ => scalar_use(pod, node, name)
                     .map(|(used, have)| profile.strategy.points(used, have)),
             };
             average(resources.iter().filter_map(|(name, weight)| Some((of(name)?, *weight))))
@@ -160,10 +156,10 @@ fn percent(part: i64, whole: i64) -> i64 {
 
 /// The amount of an extended resource that would be in use, and the amount that exists. As in
 /// Kubernetes, it counts only for pods that request it.
-fn scalar_use(pod: &PodEntry, extra: &NodeExtra, name: &str) -> Option<(i64, i64)> {
+fn scalar_use(pod: &PodEntry, node: &NodeInfo, name: &str) -> Option<(i64, i64)> {
     let asked = pod.demand.resources.get(name).copied().filter(|asked| *asked > 0)?;
-    let have = extra.allocatable.get(name).copied().filter(|have| *have > 0)?;
-    Some((extra.requested.get(name).copied().unwrap_or(0) + asked, have))
+    let have = node.other_allocatable.get(name).copied().filter(|have| *have > 0)?;
+    Some((node.other_requested.get(name).copied().unwrap_or(0) + asked, have))
 }
 
 /// The weighted average of scores.

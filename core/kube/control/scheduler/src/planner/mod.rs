@@ -14,14 +14,14 @@ mod ranking;
 mod rule;
 mod score_bounds;
 mod siblings;
-pub(crate) mod topology_spread;
-pub(crate) mod volume_binding;
+mod topology_spread;
+mod volume_binding;
 
 pub(crate) use group::Group;
 pub(crate) use local::Refused;
 pub(crate) use ranking::OwnPoints;
 
-use crate::cluster::Cluster;
+use crate::cluster::ClusterState;
 use crate::entry::PodEntry;
 use crate::framework::{CycleState, PodView, SchedulerProfile};
 use crate::{Nomination, Unschedulable};
@@ -102,7 +102,7 @@ impl Planner {
     /// Decides for interchangeable pods, one after the other.
     pub(crate) fn place(
         &mut self,
-        cluster: &mut Cluster,
+        cluster: &mut ClusterState,
         pods: Vec<Arc<PodEntry>>,
     ) -> Vec<(Arc<PodEntry>, Outcome)> {
         let Some(first) = pods.first().cloned() else { return Vec::new() };
@@ -118,7 +118,7 @@ impl Planner {
                 if number < last {
                     group.placed(at);
                 }
-                let name = cluster.state.nodes[at].name.clone();
+                let name = cluster.nodes[at].name.clone();
                 decided.push((pod, Outcome::Node { name, states }));
                 continue;
             }
@@ -135,7 +135,7 @@ impl Planner {
     /// as free.
     fn fit(
         &mut self,
-        cluster: &mut Cluster,
+        cluster: &mut ClusterState,
         group: &mut Group,
         pod: &PodEntry,
     ) -> Option<(usize, Vec<CycleState>)> {
@@ -156,7 +156,7 @@ impl Planner {
         found
     }
 
-    fn group(&mut self, cluster: &Cluster, pod: &PodEntry) -> Group {
+    fn group(&mut self, cluster: &ClusterState, pod: &PodEntry) -> Group {
         let ranking = self.rankings.of(cluster, &self.profile, pod);
         Group::new(cluster, &self.profile, pod, &ranking.own)
     }
@@ -164,7 +164,7 @@ impl Planner {
     /// The best node for a pod, and the plugins' states for it.
     fn find(
         &mut self,
-        cluster: &Cluster,
+        cluster: &ClusterState,
         group: &mut Group,
         pod: &PodEntry,
     ) -> Option<(usize, Vec<CycleState>)> {
@@ -177,7 +177,7 @@ impl Planner {
     }
 
     /// Evaluates every node for a pod, without placing it.
-    pub(crate) fn examine(&mut self, cluster: &Cluster, pod: &PodEntry) -> Group {
+    pub(crate) fn examine(&mut self, cluster: &ClusterState, pod: &PodEntry) -> Group {
         let mut group = self.group(cluster, pod);
         group.add_up(cluster, &self.rankings.of(cluster, &self.profile, pod).points);
         group.ask_plugins(cluster, &self.profile, PodView::new(pod));
@@ -186,7 +186,7 @@ impl Planner {
 
     /// Why no node can take a pod. Cached, so that many pods that differ only in their labels cost
     /// one look at the nodes.
-    fn verdict(&mut self, cluster: &Cluster, group: &Group, pod: &PodEntry) -> Arc<FitError> {
+    fn verdict(&mut self, cluster: &ClusterState, group: &Group, pod: &PodEntry) -> Arc<FitError> {
         if let Some(last) = self.failed_attempt(cluster, group, pod) {
             return Arc::clone(&last.verdict);
         }
@@ -202,7 +202,7 @@ impl Planner {
     /// The last failed attempt, if it also applies to this pod.
     fn failed_attempt(
         &mut self,
-        cluster: &Cluster,
+        cluster: &ClusterState,
         group: &Group,
         pod: &PodEntry,
     ) -> Option<&mut FailedAttempt> {
@@ -217,7 +217,7 @@ impl Planner {
     /// takes the room. Pods of lower priority that were nominated there lose their nomination.
     fn nominate(
         &mut self,
-        cluster: &mut Cluster,
+        cluster: &mut ClusterState,
         group: &Group,
         pod: &Arc<PodEntry>,
     ) -> Option<Nomination> {

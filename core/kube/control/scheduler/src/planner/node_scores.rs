@@ -7,7 +7,7 @@
 
 use super::inter_pod::InterPodPoints;
 use super::score_bounds::{ScoreBounds, VisitLimitExceeded};
-use crate::cluster::Cluster;
+use crate::cluster::ClusterState;
 
 /// The points, kept from one pod of the group to the next.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub(super) struct NodeScores {
 
 impl NodeScores {
     /// Scores all nodes in their current state.
-    pub(super) fn new(cluster: &Cluster, inter_pod: &InterPodPoints<'_>, own: &[i64]) -> Self {
+    pub(super) fn new(cluster: &ClusterState, inter_pod: &InterPodPoints<'_>, own: &[i64]) -> Self {
         Self {
             points: inter_pod.within_zones(own),
             bounds: ScoreBounds::default(),
@@ -42,7 +42,7 @@ impl NodeScores {
     /// Updates the points of the nodes that have changed since.
     pub(super) fn follow(
         &mut self,
-        cluster: &Cluster,
+        cluster: &ClusterState,
         inter_pod: &InterPodPoints<'_>,
         own: &[i64],
     ) {

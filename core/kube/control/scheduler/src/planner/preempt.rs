@@ -9,7 +9,7 @@
 use super::Group;
 use super::local;
 use super::ranking::OwnPoints;
-use crate::cluster::{Budget, Cluster, NodeExtra};
+use crate::cluster::{Budget, ClusterState};
 use crate::entry::{NOT_STARTED, PodEntry};
 use crate::framework::{PodView, SchedulerProfile};
 use crate::{Amounts, NodeInfo, Nomination, PodInfo};
@@ -23,7 +23,7 @@ const MAX_CANDIDATE_NODES: usize = 100;
 
 /// The budgets that cover a pod.
 fn budgets_of<'c>(
-    cluster: &'c Cluster,
+    cluster: &'c ClusterState,
     pod: &PodInfo,
 ) -> impl Iterator<Item = (&'c ObjectKey, &'c Budget)> {
     let first = ObjectKey { namespace: pod.key.namespace.clone(), name: String::new() };
@@ -34,7 +34,7 @@ fn budgets_of<'c>(
 
 /// Where preemption could make room for a pod that fits nowhere. The cluster is unchanged on return.
 pub(crate) fn nominate(
-    cluster: &mut Cluster,
+    cluster: &mut ClusterState,
     profile: &SchedulerProfile,
     pod: &Arc<PodEntry>,
 ) -> Option<Nomination> {
@@ -53,7 +53,7 @@ pub(crate) fn nominate(
     let trial = DryRun::new(cluster, profile, pod);
     let mut best = None;
     let mut tried = 0;
-    for at in 0..cluster.state.nodes.len() {
+    for at in 0..cluster.nodes.len() {
         if !could_fit(cluster, profile, pod, at) {
             continue;
         }
@@ -72,8 +72,13 @@ pub(crate) fn nominate(
 
 /// Whether the node suits the pod and would have enough resources without all pods of lower
 /// priority.
-fn could_fit(cluster: &Cluster, profile: &SchedulerProfile, pod: &PodEntry, at: usize) -> bool {
-    let node = &cluster.state.nodes[at];
+fn could_fit(
+    cluster: &ClusterState,
+    profile: &SchedulerProfile,
+    pod: &PodEntry,
+    at: usize,
+) -> bool {
+    let node = &cluster.nodes[at];
     let weaker = node.pods.iter().filter(|other| other.priority < pod.info.priority);
     let freed = weaker.clone().fold(Amounts::default(), |sum, other| sum.plus(other.requests));
     let left = node.requested.minus(freed).plus(pod.info.requests);
@@ -86,44 +91,45 @@ fn could_fit(cluster: &Cluster, profile: &SchedulerProfile, pod: &PodEntry, at: 
         && local::check_node(profile, &pod.info, node).is_ok()
 }
 
-fn nominate_at(cluster: &mut Cluster, trial: &DryRun<'_>, at: usize) -> Option<Nomination> {
+fn nominate_at(cluster: &mut ClusterState, trial: &DryRun<'_>, at: usize) -> Option<Nomination> {
     let victims = match trial.needs_only_resources() {
         true => victims_for_resources(cluster, trial, at)?,
         false => victims_among_all(cluster, trial, at)?,
     };
-    Some(Nomination { node: cluster.state.nodes[at].name.clone(), victims })
+    Some(Nomination { node: cluster.nodes[at].name.clone(), victims })
 }
 
 /// The pods of a node with a lower priority than the pod that is tried.
 fn weaker<'c>(
-    cluster: &'c Cluster,
+    cluster: &'c ClusterState,
     trial: &'c DryRun<'_>,
     at: usize,
 ) -> impl Iterator<Item = &'c ObjectKey> {
-    let others = cluster.state.nodes[at].pods.iter();
+    let others = cluster.nodes[at].pods.iter();
     others.filter(move |other| other.priority < trial.pod.info.priority).map(|other| &other.key)
 }
 
 /// The victims for a pod that needs nothing but the node's resources. Most pods are like that, and
 /// a hundred nodes are tried for each, so only the sums of the node are recomputed.
 fn victims_for_resources(
-    cluster: &Cluster,
+    cluster: &ClusterState,
     trial: &DryRun<'_>,
     at: usize,
 ) -> Option<Vec<Arc<PodInfo>>> {
     let others: Vec<Arc<PodEntry>> =
         weaker(cluster, trial, at).filter_map(|key| cluster.pod(key).cloned()).collect();
-    let mut left = FreeResources::of(cluster, at);
-    others.iter().for_each(|other| left.remove(other));
-    if !left.suits(trial) {
+    let mut left = cluster.nodes[at].resources_only();
+    let suits = |node: &NodeInfo| local::check_free(trial.profile, trial.pod, node).is_ok();
+    others.iter().for_each(|other| left.release(other));
+    if !suits(&left) {
         return None;
     }
     let mut victims = Vec::new();
     for other in by_importance(cluster, others) {
         let free = is_free(cluster, &other);
-        left.add(&other);
-        if free || !left.suits(trial) {
-            left.remove(&other);
+        left.reserve(&other);
+        if free || !suits(&left) {
+            left.release(&other);
             victims.extend((!free).then(|| Arc::clone(&other.info)));
         }
     }
@@ -133,7 +139,7 @@ fn victims_for_resources(
 /// The victims for a pod that also depends on other pods, claims or plugins; all of them are
 /// evaluated each time.
 fn victims_among_all(
-    cluster: &mut Cluster,
+    cluster: &mut ClusterState,
     trial: &DryRun<'_>,
     at: usize,
 ) -> Option<Vec<Arc<PodInfo>>> {
@@ -154,49 +160,13 @@ fn victims_among_all(
     fits.then(|| victims.map(|(other, _)| Arc::clone(&other.info)).collect())
 }
 
-/// The free resources of a node while pods are removed and put back.
-struct FreeResources {
-    node: NodeInfo,
-    extra: NodeExtra,
-}
-
-impl FreeResources {
-    fn of(cluster: &Cluster, at: usize) -> Self {
-        let (node, extra) = (&cluster.state.nodes[at], &cluster.extras[at]);
-        let (allocatable, requested) = (node.allocatable, node.requested);
-        Self {
-            node: NodeInfo { allocatable, requested, ..NodeInfo::default() },
-            extra: NodeExtra {
-                allocatable: extra.allocatable.clone(),
-                requested: extra.requested.clone(),
-                ports: extra.ports.clone(),
-                ..NodeExtra::default()
-            },
-        }
-    }
-
-    fn add(&mut self, pod: &PodEntry) {
-        self.node.requested = self.node.requested.plus(pod.info.requests);
-        self.extra.add(pod);
-    }
-
-    fn remove(&mut self, pod: &PodEntry) {
-        self.node.requested = self.node.requested.minus(pod.info.requests);
-        self.extra.remove(pod);
-    }
-
-    fn suits(&self, trial: &DryRun<'_>) -> bool {
-        local::check_free(trial.profile, trial.pod, &self.node, &self.extra).is_ok()
-    }
-}
-
 /// Terminating pods, and pods that have not started, need not be evicted.
-fn is_free(cluster: &Cluster, pod: &PodEntry) -> bool {
+fn is_free(cluster: &ClusterState, pod: &PodEntry) -> bool {
     pod.info.is_leaving() || cluster.nominated.contains(&pod.info.key)
 }
 
 /// Sorts pods by which should stay first.
-fn by_importance(cluster: &Cluster, mut pods: Vec<Arc<PodEntry>>) -> Vec<Arc<PodEntry>> {
+fn by_importance(cluster: &ClusterState, mut pods: Vec<Arc<PodEntry>>) -> Vec<Arc<PodEntry>> {
     pods.sort_by(|one, other| {
         other.info.priority.cmp(&one.info.priority).then(one.started.cmp(&other.started))
     });
@@ -225,13 +195,13 @@ struct DryRun<'t> {
 }
 
 impl<'t> DryRun<'t> {
-    fn new(cluster: &Cluster, profile: &'t SchedulerProfile, pod: &'t PodEntry) -> Self {
+    fn new(cluster: &ClusterState, profile: &'t SchedulerProfile, pod: &'t PodEntry) -> Self {
         let rules = &pod.info.placement;
         let alone = rules.spread.is_empty()
             && rules.near.is_empty()
             && rules.apart.is_empty()
             && rules.claims.is_empty();
-        let repelled = !cluster.terms.repelling.matching(pod, &cluster.state).is_empty();
+        let repelled = !cluster.terms.repelling.matching(pod, &cluster.namespaces).is_empty();
         let nodes = (!alone || repelled).then(|| OwnPoints::of_all(cluster, profile, pod));
         Self { profile, pod, nodes }
     }
@@ -242,10 +212,10 @@ impl<'t> DryRun<'t> {
     }
 
     /// Whether a node can take the pod in the current state.
-    fn admits(&self, cluster: &Cluster, at: usize) -> bool {
+    fn admits(&self, cluster: &ClusterState, at: usize) -> bool {
         let (profile, pod) = (self.profile, self.pod);
-        let (node, extra) = (&cluster.state.nodes[at], &cluster.extras[at]);
-        if local::check_free(profile, pod, node, extra).is_err() {
+        let node = &cluster.nodes[at];
+        if local::check_free(profile, pod, node).is_err() {
             return false;
         }
         if let Some(nodes) = &self.nodes {
@@ -265,7 +235,7 @@ impl<'t> DryRun<'t> {
 /// Nodes with a lower rank are preferred.
 type Rank = (i64, Option<i32>, i64, Reverse<i64>);
 
-fn rank(cluster: &Cluster, nomination: &Nomination) -> Rank {
+fn rank(cluster: &ClusterState, nomination: &Nomination) -> Rank {
     let victims = &nomination.victims;
     let most = victims.iter().map(|victim| victim.priority).max();
     // The weight is positive even for the lowest priority, so that each victim counts.
@@ -278,7 +248,7 @@ fn rank(cluster: &Cluster, nomination: &Nomination) -> Rank {
 }
 
 /// How many victims exceed what their budgets allow.
-fn broken_budgets(cluster: &Cluster, nomination: &Nomination) -> i64 {
+fn broken_budgets(cluster: &ClusterState, nomination: &Nomination) -> i64 {
     let mut left: BTreeMap<&ObjectKey, i64> = BTreeMap::new();
     let victims = nomination.victims.iter();
     for (key, budget) in victims.flat_map(|victim| budgets_of(cluster, victim)) {

@@ -7,7 +7,7 @@ use super::FitError;
 use super::inter_pod::InterPodPoints;
 use super::local::{self, REFUSED};
 use super::score_bounds::{ScoreBounds, VisitLimitExceeded};
-use crate::cluster::{Cluster, NodeChange};
+use crate::cluster::{ClusterState, NodeChange};
 use crate::entry::PodEntry;
 use crate::framework::SchedulerProfile;
 use crate::plugins::NodeCheck;
@@ -54,8 +54,8 @@ pub(crate) struct FailedAttempt {
 }
 
 impl Ranking {
-    fn refresh(&mut self, cluster: &Cluster, profile: &SchedulerProfile, pod: &PodEntry) {
-        let nodes = cluster.state.nodes.len();
+    fn refresh(&mut self, cluster: &ClusterState, profile: &SchedulerProfile, pod: &PodEntry) {
+        let nodes = cluster.nodes.len();
         let changes = cluster.log.since(self.seen).filter(|_| self.own.len() == nodes);
         self.seen = cluster.log.next();
         match changes {
@@ -101,25 +101,25 @@ impl Ranking {
 impl OwnPoints {
     /// For all nodes, by position.
     pub(crate) fn of_all(
-        cluster: &Cluster,
+        cluster: &ClusterState,
         profile: &SchedulerProfile,
         pod: &PodEntry,
     ) -> Vec<Self> {
-        (0..cluster.state.nodes.len()).map(|at| own_points(cluster, profile, pod, at)).collect()
+        (0..cluster.nodes.len()).map(|at| own_points(cluster, profile, pod, at)).collect()
     }
 }
 
 fn own_points(
-    cluster: &Cluster,
+    cluster: &ClusterState,
     profile: &SchedulerProfile,
     pod: &PodEntry,
     at: usize,
 ) -> OwnPoints {
-    let (node, extra) = (&cluster.state.nodes[at], &cluster.extras[at]);
+    let node = &cluster.nodes[at];
     let accepts = |filter: &NodeCheck| filter.filter(&pod.info, node).is_ok();
     OwnPoints {
         points: match local::check_node(profile, &pod.info, node) {
-            Ok(()) => local::sum(local::node_points(profile, pod, node, extra)),
+            Ok(()) => local::sum(local::node_points(profile, pod, node)),
             Err(_) => REFUSED,
         },
         selected: accepts(&NodeCheck::NodeSelector) && accepts(&NodeCheck::NodeAffinity),
@@ -128,17 +128,17 @@ fn own_points(
 }
 
 fn points(
-    cluster: &Cluster,
+    cluster: &ClusterState,
     profile: &SchedulerProfile,
     pod: &PodEntry,
     at: usize,
     own: OwnPoints,
 ) -> i64 {
-    let (node, extra) = (&cluster.state.nodes[at], &cluster.extras[at]);
-    if own.points == REFUSED || local::check_free(profile, pod, node, extra).is_err() {
+    let node = &cluster.nodes[at];
+    if own.points == REFUSED || local::check_free(profile, pod, node).is_err() {
         return REFUSED;
     }
-    own.points + local::sum(local::free_points(profile, pod, node, extra))
+    own.points + local::sum(local::free_points(profile, pod, node))
 }
 
 /// The rankings of one profile.
@@ -152,13 +152,13 @@ impl Rankings {
     /// The ranking for a pod, up to date.
     pub(crate) fn of(
         &mut self,
-        cluster: &Cluster,
+        cluster: &ClusterState,
         profile: &SchedulerProfile,
         pod: &PodEntry,
     ) -> &mut Ranking {
         self.uses += 1;
         if !self.by_shape.contains_key(&pod.shape) {
-            self.make_room(cluster.state.nodes.len());
+            self.make_room(cluster.nodes.len());
         }
         let ranking = self.by_shape.entry(pod.shape).or_default();
         ranking.used = self.uses;

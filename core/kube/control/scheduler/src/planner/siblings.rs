@@ -1,7 +1,7 @@
 //! Spreads the pods of a controller over the nodes: the more of them a node has, the fewer points it gets.
 
 use crate::PodInfo;
-use crate::cluster::{Cluster, Replicas};
+use crate::cluster::{ClusterState, Replicas};
 use crate::entry::PodEntry;
 use crate::framework::POINT;
 use crate::plugins::scores;
@@ -20,7 +20,7 @@ pub(crate) struct Siblings {
 #[derive(Debug)]
 pub(super) struct SiblingPoints<'c> {
     weight: i64,
-    cluster: &'c Cluster,
+    cluster: &'c ClusterState,
     /// `None` if none of them is on a node.
     pods: Option<&'c Replicas>,
     /// The largest number on a node.
@@ -29,8 +29,8 @@ pub(super) struct SiblingPoints<'c> {
 
 impl Siblings {
     /// `None` if the pod has no controller, or only one node is possible.
-    pub(super) fn of(cluster: &Cluster, pod: &PodEntry, weight: i64) -> Option<Self> {
-        let matters = pod.info.controller.is_some() && weight != 0 && cluster.state.nodes.len() > 1;
+    pub(super) fn of(cluster: &ClusterState, pod: &PodEntry, weight: i64) -> Option<Self> {
+        let matters = pod.info.controller.is_some() && weight != 0 && cluster.nodes.len() > 1;
         matters.then(|| Self { weight, pod: Arc::clone(&pod.info) })
     }
 
@@ -38,7 +38,7 @@ impl Siblings {
         self.pod.controller.as_ref()
     }
 
-    pub(super) fn points<'c>(&self, cluster: &'c Cluster) -> SiblingPoints<'c> {
+    pub(super) fn points<'c>(&self, cluster: &'c ClusterState) -> SiblingPoints<'c> {
         let pods = self.controller().and_then(|controller| cluster.replicas(controller));
         let most = pods.map_or(0, Replicas::most);
         SiblingPoints { weight: self.weight, cluster, pods, most }

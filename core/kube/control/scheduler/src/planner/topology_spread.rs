@@ -4,7 +4,7 @@ use super::OwnPoints;
 use super::rule::{ABSENT, Kind, Rule};
 use super::siblings::Siblings;
 use crate::PodInfo;
-use crate::cluster::{Cluster, Domains, NodeCounts, PodQuery};
+use crate::cluster::{ClusterState, Domains, NodeCounts, PodQuery};
 use crate::demand::NodePolicy;
 use crate::entry::PodEntry;
 use crate::placement::SpreadRule;
@@ -12,7 +12,7 @@ use std::iter;
 use std::sync::Arc;
 
 /// Rules for the `DoNotSchedule` constraints.
-pub(crate) fn required(cluster: &Cluster, pod: &PodEntry, nodes: &[OwnPoints]) -> Vec<Rule> {
+pub(crate) fn required(cluster: &ClusterState, pod: &PodEntry, nodes: &[OwnPoints]) -> Vec<Rule> {
     let constraints = &pod.info.placement.spread;
     let policies = pod.demand.policies.iter().copied().chain(iter::repeat(NodePolicy::default()));
     let kind =
@@ -23,7 +23,7 @@ pub(crate) fn required(cluster: &Cluster, pod: &PodEntry, nodes: &[OwnPoints]) -
 /// Rules for the `ScheduleAnyway` constraints. Pods of a controller without any constraint are
 /// spread over zones.
 pub(crate) fn preferred(
-    cluster: &Cluster,
+    cluster: &ClusterState,
     pod: &PodEntry,
     nodes: &[OwnPoints],
     siblings: Option<&Siblings>,
@@ -49,7 +49,7 @@ pub(crate) fn matches(rule: &SpreadRule, pod: &PodInfo) -> bool {
 
 /// A rule for each constraint. Nodes that lack the label of any constraint count for none of them.
 fn constrained<'r>(
-    cluster: &Cluster,
+    cluster: &ClusterState,
     pod: &PodEntry,
     nodes: &[OwnPoints],
     constraints: impl Iterator<Item = (&'r SpreadRule, NodePolicy)>,
@@ -87,7 +87,7 @@ fn constrained<'r>(
 /// The number of these pods by domain; [`ABSENT`] for domains without an eligible node. Pods on
 /// other nodes do not count. Without a list, all nodes are eligible.
 fn alike(
-    cluster: &Cluster,
+    cluster: &ClusterState,
     pods: &NodeCounts,
     domains: &Domains,
     eligible: Option<&[bool]>,

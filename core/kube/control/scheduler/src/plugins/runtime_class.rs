@@ -7,7 +7,7 @@ use quorate_resources::Kind;
 use std::ops::Bound;
 
 /// Prefix of the node labels that agents set for their executors: `<prefix><kind>: "true"`.
-pub const RUNTIME_LABEL_PREFIX: &str = runtime_class::LABEL_PREFIX;
+pub(crate) const RUNTIME_LABEL_PREFIX: &str = runtime_class::LABEL_PREFIX;
 
 /// The node must have the executor that `runtimeClassName` names, and the pod's executor must be healthy.
 pub(super) fn check(pod: &PodInfo, node: &NodeInfo) -> Result<(), Refusal> {

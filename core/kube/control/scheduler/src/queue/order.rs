@@ -17,7 +17,7 @@ impl Order {
         let mut plugins = profile.plugins.iter();
         let rank = plugins.find_map(|(plugin, _)| plugin.queue_sort(pod));
         Self {
-            rank: rank.unwrap_or(-i64::from(pod.priority)),
+            rank: rank.unwrap_or(-i64::from(pod.priority())),
             created: pod.object.metadata.creation_timestamp.clone(),
             key: pod.key.clone(),
         }

@@ -11,7 +11,7 @@ mod free;
 mod limits;
 mod steps;
 
-pub use quorate_kinds::volume_fits;
+use quorate_kinds::volume_fits;
 
 use crate::placement::{NodeTerm, node_terms};
 use crate::{NodeInfo, PodInfo, Refusal};

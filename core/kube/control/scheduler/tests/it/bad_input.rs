@@ -1,14 +1,11 @@
 //! Bad input: the affected pods get a reason, all others get nodes, and the loop becomes idle.
 
-#![allow(deprecated, reason = "plugins of the first form are guarded, too")]
-
 use crate::manifest::{affinity, app, examine, named, node, on, pod, requesting, requests, with};
 use crate::world::{World, key, node_of, reason};
 use quorate_kinds::Pod;
 use quorate_resources::{Change, Kind};
 use quorate_scheduler::{
-    ClusterState, Filter, Gang, NodeInfo, NodeView, Nomination, Permit, Plugin, PodInfo, PodView,
-    Profile, Refusal, SchedulerProfile,
+    ClusterState, Gang, NodeView, Nomination, Permit, Plugin, PodView, Refusal, SchedulerProfile,
 };
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -175,12 +172,14 @@ async fn a_plugin_panic_rejects_the_pod_or_is_ignored() {
 #[derive(Debug)]
 struct Fragile;
 
-impl Filter for Fragile {
+impl Plugin for Fragile {
+    type State = ();
+
     fn name(&self) -> &'static str {
         "Fragile"
     }
 
-    fn filter(&self, _: &PodInfo, node: &NodeInfo) -> Result<(), Refusal> {
+    fn filter(&self, (): &(), _: PodView<'_>, node: NodeView<'_>) -> Result<(), Refusal> {
         assert!(node.name == "a", "filter has a fault");
         Err(Refusal("node(s) came first".to_owned()))
     }
@@ -189,7 +188,7 @@ impl Filter for Fragile {
 #[test]
 fn nodes_rejected_before_a_panic_keep_their_reason() {
     let cluster = ["a", "b", "c"].map(|name| node(name, json!({})));
-    let profile = SchedulerProfile::from(Profile::default().with_filter(Fragile));
+    let profile = SchedulerProfile::default().plugin(Fragile);
     let found = examine(&cluster, &pod("new", json!({})), &profile);
     let refused = found.refused.into_iter().map(|((_, why), nodes)| (why, nodes.concat()));
     let expected = [("node(s) came first", "a"), ("plugin Fragile panicked", "bc")];
@@ -236,8 +235,7 @@ impl Plugin for Nonsense {
         cluster: &ClusterState,
     ) -> Option<Nomination> {
         self.ask("post_filter", pod)?;
-        let victims = cluster.nodes.iter().flat_map(|node| node.pods.clone()).collect();
-        Some(Nomination { node: "atlantis".to_owned(), victims })
+        Some(Nomination::new("atlantis", cluster.node_views().flat_map(|node| node.pod_views())))
     }
 
     fn reserve(&self, (): &mut (), pod: PodView<'_>, _: &str) -> Result<(), Refusal> {

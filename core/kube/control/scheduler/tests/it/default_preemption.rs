@@ -120,7 +120,7 @@ impl Plugin for Last {
         _: PodView<'_>,
         cluster: &ClusterState,
     ) -> Result<(), Refusal> {
-        *last = cluster.nodes.last().map(|node| node.name.clone());
+        *last = cluster.node_views().last().map(|node| node.name.clone());
         Ok(())
     }
 
@@ -130,7 +130,7 @@ impl Plugin for Last {
         _: PodView<'_>,
         _: &ClusterState,
     ) -> Option<Nomination> {
-        Some(Nomination { node: last.clone()?, victims: Vec::new() })
+        Some(Nomination::new(last.clone()?, []))
     }
 }
 

@@ -2,11 +2,7 @@
 
 use crate::manifest::{affinity, app, node, on, pod, requesting, requests, with};
 use crate::world::{World, key, node_of};
-use quorate_resources::{Kind, Object, Typed};
-use quorate_scheduler::{
-    ClusterState, Decision, Gang, NodeInfo, Permit, Plugin, PodInfo, PodView, Refusal,
-    SchedulerProfile,
-};
+use quorate_scheduler::{Gang, Permit, Plugin, PodView, Refusal, SchedulerProfile};
 use serde_json::{Value, json};
 
 /// Pods with names like `GANG-1` run in threes. The pod `denied` is never permitted.
@@ -98,22 +94,12 @@ fn objects_get_their_defaults_and_may_preempt() {
 }
 
 #[test]
-#[allow(deprecated, reason = "released programs test their plugins with it")]
-fn a_plan_of_a_state_knows_gangs_gates_and_extended_resources() {
-    fn typed<K: Kind>(object: Value) -> Typed<K> {
-        Typed::decode(Object::from_value(object).unwrap()).unwrap()
-    }
-    let read = |pod| PodInfo::read(&typed(pod)).unwrap();
-    let node = NodeInfo::read(&typed(with_one_gpu()))
-        .with_pods(running().map(|pod| read(pod).into()).into());
-    let mut state = ClusterState { nodes: vec![node], ..ClusterState::default() };
-    let decisions = SchedulerProfile::default()
-        .plugin(Trios)
-        .plan(&mut state, pending().into_iter().map(read).collect());
-    let bound = decisions.into_iter().filter_map(|it| match it {
-        Decision::Bind { pod, .. } => Some(pod.key.name),
-        Decision::Unschedulable { .. } => None,
-    });
-    assert_eq!(bound.collect::<Vec<_>>(), BOUND);
-    assert_eq!(state.nodes[0].pods.len(), 2 + BOUND.len());
+fn a_plan_knows_gangs_gates_and_extended_resources() {
+    let objects = [with_one_gpu()].into_iter().chain(running()).chain(pending());
+    let plan = SchedulerProfile::default().plugin(Trios).plan_objects(objects).unwrap();
+    let bound = plan.iter().filter(|(_, planned)| planned.node.is_some());
+    assert_eq!(bound.map(|(key, _)| key.name.as_str()).collect::<Vec<_>>(), BOUND);
+    let reason = |name| plan[&key(name)].reason.clone().unwrap();
+    assert!(reason("gated").contains("scheduling gates: wait"), "{plan:?}");
+    assert!(reason("gpu2").contains("Insufficient example.com/gpu"), "{plan:?}");
 }

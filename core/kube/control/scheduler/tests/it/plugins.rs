@@ -28,10 +28,10 @@ impl Plugin for Licensed {
     fn pre_filter(
         &self,
         licences: &mut usize,
-        pod: PodView<'_>,
+        _: PodView<'_>,
         cluster: &ClusterState,
     ) -> Result<(), Refusal> {
-        *licences = cluster.node_views(pod).filter_map(|node| node.annotation("licence")).count();
+        *licences = cluster.node_views().filter_map(|node| node.annotation("licence")).count();
         Ok(())
     }
 

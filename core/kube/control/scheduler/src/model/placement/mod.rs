@@ -7,9 +7,9 @@ mod node_term;
 mod pod_term;
 mod spread;
 
-pub use node_term::NodeTerm;
-pub use pod_term::PodTerm;
-pub use spread::SpreadRule;
+pub(crate) use node_term::NodeTerm;
+pub(crate) use pod_term::PodTerm;
+pub(crate) use spread::SpreadRule;
 
 use quorate_kinds::{LabelSelector, NodeSelector, PodSpec, label_selector};
 use quorate_resources::{Object, pod};
@@ -19,19 +19,19 @@ use std::collections::BTreeMap;
 
 /// The placement rules of a pod.
 #[derive(Clone, Debug, Default)]
-pub struct Placement {
+pub(crate) struct Placement {
     /// Required node affinity: one of the terms must match the node. `None` if there is no such rule.
-    pub nodes: Option<Vec<NodeTerm>>,
+    pub(crate) nodes: Option<Vec<NodeTerm>>,
     /// Preferred node affinity, with weights from 1 to 100.
-    pub preferred_nodes: Vec<(i64, NodeTerm)>,
+    pub(crate) preferred_nodes: Vec<(i64, NodeTerm)>,
     /// Required pod affinity: each term must match a pod in the same topology domain.
-    pub near: Vec<PodTerm>,
+    pub(crate) near: Vec<PodTerm>,
     /// Required pod anti-affinity: no term may match a pod in the same topology domain.
-    pub apart: Vec<PodTerm>,
+    pub(crate) apart: Vec<PodTerm>,
     /// Topology spread constraints.
-    pub spread: Vec<SpreadRule>,
+    pub(crate) spread: Vec<SpreadRule>,
     /// Persistent volume claims.
-    pub claims: Vec<String>,
+    pub(crate) claims: Vec<String>,
 }
 
 impl Placement {

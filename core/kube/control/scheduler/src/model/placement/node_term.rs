@@ -5,7 +5,7 @@ use quorate_kinds::{NodeSelectorRequirement, NodeSelectorTerm, meets_node_requir
 
 /// A node must meet all its conditions. As in Kubernetes, a term without conditions matches no node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NodeTerm {
+pub(crate) struct NodeTerm {
     labels: Vec<Condition>,
     names: Vec<Condition>,
 }
@@ -34,8 +34,7 @@ impl NodeTerm {
     }
 
     /// Whether the term matches a node.
-    #[must_use]
-    pub fn matches(&self, node: &NodeInfo) -> bool {
+    pub(crate) fn matches(&self, node: &NodeInfo) -> bool {
         let label = |condition: &Condition| {
             condition.holds(node.labels.get(&condition.key).map(String::as_str))
         };

@@ -1,7 +1,8 @@
 //! A term of a pod affinity or anti-affinity.
 
 use super::{labels, with_own_values};
-use crate::{ClusterState, PodInfo};
+use crate::PodInfo;
+use crate::model::NamespaceLabels;
 use quorate_kinds::PodAffinityTerm;
 use quorate_types::Selector;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Selects pods by namespace and labels. Two nodes are in the same topology domain if they have the same
 /// value of the topology label.
 #[derive(Clone, Debug)]
-pub struct PodTerm {
+pub(crate) struct PodTerm {
     /// The topology label of nodes.
-    pub topology: String,
+    pub(crate) topology: String,
     pub(crate) pods: Option<Selector>,
     pub(crate) namespaces: BTreeSet<String>,
     /// Selects further namespaces by their labels.
@@ -38,11 +39,10 @@ impl PodTerm {
     }
 
     /// Whether the term matches a pod.
-    #[must_use]
-    pub fn matches(&self, pod: &PodInfo, state: &ClusterState) -> bool {
+    pub(crate) fn matches(&self, pod: &PodInfo, namespaces: &NamespaceLabels) -> bool {
         let namespace = pod.key.namespace.as_deref().unwrap_or_default();
         let chosen = || {
-            let labels = state.namespaces.get(namespace);
+            let labels = namespaces.get(namespace);
             self.chosen
                 .as_ref()
                 .zip(labels)

@@ -7,15 +7,15 @@ use std::collections::BTreeMap;
 
 /// Limits how much the number of matching pods may differ between topology domains.
 #[derive(Clone, Debug)]
-pub struct SpreadRule {
+pub(crate) struct SpreadRule {
     /// The topology label of nodes.
-    pub topology: String,
+    pub(crate) topology: String,
     /// The largest allowed difference: `maxSkew`.
-    pub most: i64,
+    pub(crate) most: i64,
     /// With fewer domains than this, the smallest number of pods counts as zero: `minDomains`.
-    pub least_domains: usize,
+    pub(crate) least_domains: usize,
     /// Selects the pods that are counted, in the pod's own namespace.
-    pub pods: Option<Selector>,
+    pub(crate) pods: Option<Selector>,
 }
 
 impl SpreadRule {
