@@ -42,12 +42,8 @@ pub(crate) fn refusal(error: WireError) -> Refusal {
             Refusal::LeaseNotFound
         }
         WireError::InvalidArgs(reason) => Refusal::Other(Error::Invalid { reason }),
-        other => Refusal::Other(unavailable(other.to_string(), Certainty::Unknown)),
+        other => Refusal::Other(Error::unavailable_with(other.to_string(), Certainty::Unknown)),
     }
-}
-
-fn unavailable(reason: String, certainty: Certainty) -> Error {
-    Error::Unavailable { reason, certainty }
 }
 
 /// etcd's protocol tells errors of one code apart only by their texts, which its own clients compare too.
@@ -69,9 +65,7 @@ fn of_status(status: &Status) -> Refusal {
         (None, "mvcc: database space exceeded") => Error::NoSpace,
         (None, "too many requests") => Unavailability::TooManyRequests.error(),
         (None, "corrupt cluster") => Unavailability::Corrupt.error(),
-        (None, "server stopped") => {
-            unavailable(Unavailability::Stopped.reason().to_owned(), Certainty::Unknown)
-        }
+        (None, "server stopped") => Unavailability::Stopped.error_with(Certainty::Unknown),
         (None, text) if text.starts_with("request timed out") => Error::Timeout,
         _ => by_code(status),
     })
@@ -84,8 +78,8 @@ fn by_code(status: &Status) -> Error {
             Error::Invalid { reason }
         }
         Code::DeadlineExceeded => Error::Timeout,
-        _ if never_connected(status) => unavailable(reason, Certainty::DefinitelyNot),
-        _ => unavailable(reason, Certainty::Unknown),
+        _ if never_connected(status) => Error::decode_unavailable(reason, Certainty::DefinitelyNot),
+        _ => Error::decode_unavailable(reason, Certainty::Unknown),
     }
 }
 

@@ -109,12 +109,10 @@ impl<'a> WrappedTxn<'a> {
     /// The response of the first attempt, if it follows from the branch that ran.
     fn repeated(&self, record: Option<&etcd::KeyValue>) -> Result<TxnResponse, Error> {
         let Some(record) = record else {
-            return Err(Error::Unavailable {
-                reason:
-                    "the server has already applied this request, but does not return its result"
-                        .to_owned(),
-                certainty: quorate_store::Certainty::Unknown,
-            });
+            return Err(Error::unavailable_with(
+                "the server has already applied this request, but does not return its result",
+                quorate_store::Certainty::Unknown,
+            ));
         };
         let revision = Revision(record.mod_revision());
         let succeeded = record.value() == SUCCEEDED.as_bytes();

@@ -78,7 +78,7 @@ async fn begin(
 }
 
 fn lost() -> Error {
-    Error::Unavailable { reason: "the watch was ended".to_owned(), certainty: Certainty::Unknown }
+    Error::unavailable_with("the watch was ended", Certainty::Unknown)
 }
 
 /// The keys to watch, and the options.

@@ -50,7 +50,8 @@
 //! - `ring`: TLS by rustls' provider for *ring*.
 //! - `aws-lc-rs`: TLS by rustls' provider for AWS-LC. It wins over `ring`.
 //! - `fuzzing`: Entry points for Quorate's fuzz targets.
-//! - `programs` (default): The programs `quorate-etcd` and `quorate-etcdutl`.
+//! - `programs` (default): The programs `quorate-etcd` and `quorate-etcdutl`. For TLS, build them with `ring` or
+//!   `aws-lc-rs`.
 
 #[doc(hidden)]
 pub mod bolt;

@@ -1,6 +1,6 @@
 //! bbolt's file format, in which etcd keeps its data: a reader and a bulk writer.
 //!
-//! The import and export of etcd snapshots is built on this crate. It handles pages, trees and
+//! The import and export of etcd snapshots is built on this module. It handles pages, trees and
 //! nested buckets, knows nothing of etcd or Raft, and cannot change a file in place.
 //!
 //! Invariants: the reader validates everything. Whatever the bytes, it terminates, keeps no more
@@ -9,9 +9,9 @@
 //! from start to end, which is why the input is measured first ([`Writer::measuring`]).
 //!
 //! ```
-//! use quorate_etcd::bolt::{Database, Item, Layout, Writer};
+//! use quorate_etcd::bolt::{Database, Item, Layout, WriteError, Writer};
 //!
-//! fn fill<W: std::io::Write>(mut writer: Writer<W>) -> Result<Layout, crate::bolt::WriteError> {
+//! fn fill<W: std::io::Write>(mut writer: Writer<W>) -> Result<Layout, WriteError> {
 //!     writer.bucket(b"fruits")?;
 //!     writer.pair(b"apple", b"green")?;
 //!     writer.pair(b"plum", b"blue")?;

@@ -28,10 +28,11 @@ const RENAMED: [(&str, &str); 5] = [
 pub(crate) fn read(path: &Path) -> Result<FlagValues, ConfigError> {
     let failed = |reason: String| ConfigError::File { path: path.to_owned(), reason };
     let bytes = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
-    // UTF-16 without a byte order mark is valid UTF-8, with a zero after each letter.
-    let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
-    let text = text.ok_or_else(|| failed("it has another encoding: save it as UTF-8".into()))?;
-    parse(path, text.trim_start_matches('\u{feff}'))
+    let (text, _, had_errors) = encoding_rs::UTF_8.decode(&bytes);
+    if had_errors {
+        return Err(failed("it has another encoding: save it as UTF-8".into()));
+    }
+    parse(path, &text)
 }
 
 /// Parses a configuration file. Unknown names are logged and ignored, as in etcd.

@@ -21,8 +21,8 @@ pub(crate) enum Effect {
     Full,
     /// The same as in etcd, but for this difference.
     Partial(&'static str),
-    /// None, with the reason: the flag tunes something that does not exist here, requests what happens anyway, or was
-    /// accepted by an earlier release. Logged once if the flag is set.
+    /// None, with the reason: the flag tunes something that does not exist here, requests what happens anyway, or can
+    /// safely be ignored. Logged once if the flag is set.
     None(&'static str),
     /// The feature does not exist here, with what to do instead: any value except the default is
     /// refused.

@@ -24,7 +24,11 @@ const GATES: [(&str, &str, &str); 7] = [
 /// Sets the switches that `--feature-gates` names.
 pub(super) fn apply(given: &mut FlagValues) -> Result<(), ConfigError> {
     let text = given.get(FLAG).unwrap_or_default().to_owned();
-    let chosen = parse(&text, &mut given.notes);
+    let chosen = parse(&text).map_err(|reason| ConfigError::Value {
+        flag: FLAG,
+        value: text.clone(),
+        reason,
+    })?;
     for (gate, stage, switch) in GATES {
         let on = match (chosen.get(gate), given.is_set(switch)) {
             (Some(_), true) => {
@@ -42,23 +46,22 @@ pub(super) fn apply(given: &mut FlagValues) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Parses `NAME=BOOL` pairs separated by commas; the last one of a name counts. What etcd would refuse only causes a
-/// warning, because earlier releases started with it.
-fn parse(text: &str, notes: &mut Vec<String>) -> BTreeMap<String, bool> {
+/// Parses `NAME=BOOL` pairs separated by commas; the last one of a name counts. As in etcd, an unknown gate and a value
+/// that is no boolean are errors.
+fn parse(text: &str) -> Result<BTreeMap<String, bool>, String> {
     let mut chosen = BTreeMap::new();
     for pair in value::list(text) {
-        let (name, on) = pair.split_once('=').unwrap_or((&pair, ""));
-        let name = name.trim();
+        let Some((name, on)) = pair.split_once('=') else {
+            return Err(format!("missing bool value for {pair}: write {pair}=true"));
+        };
+        let (name, on) = (name.trim(), on.trim());
         if !GATES.iter().any(|(gate, stage, _)| [*gate, *stage].contains(&name)) {
             let known = GATES.map(|(gate, ..)| gate).join(", ");
-            notes.push(format!("ignoring unrecognized feature gate: {name}; there are {known}"));
-        } else if let Some(on) = value::switch(on.trim()) {
-            chosen.insert(name.to_owned(), on);
-        } else {
-            notes.push(format!(
-                "ignoring feature gate {name}, missing bool value: write {name}=true"
-            ));
+            return Err(format!("unrecognized feature gate: {name}; there are {known}"));
         }
+        let on = value::switch(on)
+            .ok_or_else(|| format!("invalid value of {name}={on}: write true or false"))?;
+        chosen.insert(name.to_owned(), on);
     }
-    chosen
+    Ok(chosen)
 }

@@ -17,7 +17,6 @@ pub(crate) mod value;
 
 pub use error::ConfigError;
 pub use help::{FlagNote, flags, help};
-pub use quorate_store::AutoCompaction as Compaction;
 pub use typed::{Config, LogOptions};
 
 use input::{FlagValues, Invocation, command_line, environment};

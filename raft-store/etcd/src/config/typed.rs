@@ -5,7 +5,7 @@ use super::flags;
 use super::input::FlagValues;
 use super::value;
 use quorate_member::net::{TlsOptions, TlsVersion, Url};
-use quorate_store::AutoCompaction as Compaction;
+use quorate_store::AutoCompaction;
 use quorate_types::limits::MAX_TXN_OPS;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -93,7 +93,7 @@ pub struct Config {
     /// Most learners at a time.
     pub max_learners: usize,
     /// Automatic compaction of the history.
-    pub compaction: Compaction,
+    pub compaction: AutoCompaction,
     /// TLS for clients.
     pub client_tls: TlsOptions,
     /// Whether to generate a certificate for client connections if none is set.
@@ -421,7 +421,7 @@ fn initial_cluster(
     Ok(members)
 }
 
-fn compaction(read: &Reader<'_>) -> Result<Compaction, ConfigError> {
+fn compaction(read: &Reader<'_>) -> Result<AutoCompaction, ConfigError> {
     let text = read.text("auto-compaction-retention");
     let wrong = || ConfigError::Value {
         flag: "auto-compaction-retention",
@@ -433,8 +433,8 @@ fn compaction(read: &Reader<'_>) -> Result<Compaction, ConfigError> {
         // etcd counts the nanoseconds of a duration as revisions, and so keeps all history.
         let nanoseconds = || i64::try_from(value::duration(&text)?.as_nanos()).ok();
         return match number.or_else(nanoseconds) {
-            Some(0) => Ok(Compaction::Off),
-            Some(keep) => Ok(Compaction::Revision(keep)),
+            Some(0) => Ok(AutoCompaction::Off),
+            Some(keep) => Ok(AutoCompaction::Revision(keep)),
             None => Err(wrong()),
         };
     }
@@ -443,8 +443,8 @@ fn compaction(read: &Reader<'_>) -> Result<Compaction, ConfigError> {
         None => value::duration(&text),
     };
     match time.ok_or_else(wrong)? {
-        Duration::ZERO => Ok(Compaction::Off),
-        period => Ok(Compaction::Periodic(period)),
+        Duration::ZERO => Ok(AutoCompaction::Off),
+        period => Ok(AutoCompaction::Periodic(period)),
     }
 }
 

@@ -199,8 +199,7 @@ fn check(path: &Path) -> Result<(), Error> {
     file.read_exact(&mut expected).map_err(failed)?;
     let found = digest.finish();
     if found.as_ref() != expected {
-        let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-        let (found, expected) = (hex(found.as_ref()), hex(&expected));
+        let (found, expected) = (hex::encode(found), hex::encode(expected));
         return Err(Error::Checksum { path: path.to_owned(), found, expected });
     }
     Ok(())

@@ -72,10 +72,22 @@ fn every_flag_of_etcd_works_is_refused_or_is_logged_as_inert() {
 }
 
 #[test]
-fn feature_gates_set_switches_and_mistakes_are_warnings() {
+fn an_unknown_or_malformed_feature_gate_is_refused() {
+    for (setting, cause) in [
+        ("feature-gates=Nothing=true", "unrecognized feature gate: Nothing; there are Compact"),
+        ("feature-gates=AllBeta=true,InitialCorruptCheck", "missing bool value for InitialCorrupt"),
+        ("feature-gates=InitialCorruptCheck=maybe", "invalid value of InitialCorruptCheck=maybe"),
+    ] {
+        for loaded in [as_flags(setting), as_variables(setting), as_file(setting)] {
+            let error = loaded.unwrap_err().to_string();
+            assert!(error.contains("-feature-gates: ") && error.contains(cause), "{error}");
+        }
+    }
+}
+
+#[test]
+fn feature_gates_set_switches() {
     let told = |settings| as_flags(settings).unwrap().notes.concat();
-    assert!(told("feature-gates=Nothing=true").contains("unrecognized feature gate: Nothing"));
-    assert!(told("feature-gates=InitialCorruptCheck").contains("missing bool value"));
     assert!(told("feature-gates=AllAlpha=true").contains("localaddr has no effect"));
     let both = "experimental-initial-corrupt-check=true feature-gates=InitialCorruptCheck=true";
     assert!(told(both).contains("InitialCorruptCheck is ignored"));
@@ -99,6 +111,18 @@ fn zero_and_other_spellings_mean_what_they_do_in_etcd() {
 }
 
 #[test]
+fn a_file_may_be_utf16_with_a_mark_but_not_malformed() {
+    let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
+    assert_eq!(file(utf16("\u{feff}name: a\r\n")).unwrap().name, "a");
+    let error = file(b"name: \xff").unwrap_err().to_string();
+    assert!(error.contains("save it as UTF-8"), "{error}");
+    // Without a mark, every other byte is zero. Such a file must not count as empty.
+    for unmarked in [utf16("# A comment.\nname: a"), b"\0n\0a\0m\0e\0:\0 \0a".to_vec()] {
+        assert!(matches!(file(unmarked), Err(ConfigError::File { .. })));
+    }
+}
+
+#[test]
 fn names_that_only_files_have_are_understood() {
     let config = file("\u{feff}experimental-snapshot-catch-up-entries: 7\r\nname: a\r\n").unwrap();
     assert_eq!((config.catchup_entries, &*config.name), (7, "a"));
@@ -108,7 +132,6 @@ fn names_that_only_files_have_are_understood() {
         ("{discovery-srv: a, initial-cluster: 'a=http://a:1'}", "multiple discovery"),
         ("discovery-config: {token: t}", "--initial-cluster"),
         ("discovery-config: {client: {endpoints: [a]}}", "--initial-cluster"),
-        ("n\0a\0m\0e\0:\0 \0a\0", "save it as UTF-8"),
     ] {
         let error = file(text).unwrap_err().to_string();
         assert!(error.contains(told), "{error}");

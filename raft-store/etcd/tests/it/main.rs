@@ -29,7 +29,3 @@ mod reflection;
 mod snapshot;
 mod support;
 mod watch;
-
-// Programs of the first release use this path. The type is defined in another crate now, where cargo-semver-checks does
-// not look.
-const _: quorate_etcd::config::Compaction = quorate_etcd::config::Compaction::Off;

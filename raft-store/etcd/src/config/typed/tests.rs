@@ -19,7 +19,7 @@ fn defaults_match_etcd() {
     let urls = vec!["http://localhost:2380".parse().unwrap()];
     assert_eq!(config.initial_cluster, [("default".to_owned(), urls)]);
     assert_eq!((config.max_txn_ops, config.max_request_bytes), (128, 1_572_864));
-    assert_eq!((config.compaction, config.strict_reconfig), (Compaction::Off, true));
+    assert_eq!((config.compaction, config.strict_reconfig), (AutoCompaction::Off, true));
     assert!(config.client_tls.is_empty() && config.log.json);
 }
 
@@ -39,13 +39,13 @@ fn members_may_have_several_urls() {
 fn compaction_is_hours_a_time_or_revisions() {
     let of = |text: &str| config(text).unwrap().compaction;
     for (retention, seconds) in [("2", 7200), ("5m", 300)] {
-        let periodic = Compaction::Periodic(Duration::from_secs(seconds));
+        let periodic = AutoCompaction::Periodic(Duration::from_secs(seconds));
         assert_eq!(of(&format!("--auto-compaction-retention {retention}")), periodic);
     }
     let revision = "--auto-compaction-mode revision --auto-compaction-retention";
-    assert_eq!(of(&format!("{revision} 1000")), Compaction::Revision(1000));
-    assert_eq!(of(&format!("{revision} 0")), Compaction::Off);
-    assert_eq!(of(&format!("{revision} 5m")), Compaction::Revision(300_000_000_000));
+    assert_eq!(of(&format!("{revision} 1000")), AutoCompaction::Revision(1000));
+    assert_eq!(of(&format!("{revision} 0")), AutoCompaction::Off);
+    assert_eq!(of(&format!("{revision} 5m")), AutoCompaction::Revision(300_000_000_000));
     assert!(told(&format!("{revision} soon")).contains("error parsing CompactionRetention"));
 }
 
