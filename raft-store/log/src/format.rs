@@ -63,7 +63,7 @@
 //! | 6 purge | term `u64`, index `u64` |
 //!
 //! Trailer (64 bytes) and `metainfo` (a multiple of 512) are a magic, the CRC-32C of all that
-//! follows it, their fields, and zeros. Releases up to 0.3.0 neither read nor write them.
+//! follows it, their fields, and zeros. Segments that releases up to 0.3.0 wrote have none.
 //!
 //! | magic | fields |
 //! |---|---|

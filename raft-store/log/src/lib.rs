@@ -45,7 +45,6 @@ mod error;
 pub mod format;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzz;
-mod legacy;
 mod log;
 mod metainfo_file;
 mod recovery;

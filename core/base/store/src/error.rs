@@ -1,6 +1,6 @@
 //! The errors of a store, and whether the request may have taken effect nevertheless.
 
-use crate::AuthError;
+use crate::{AuthError, Unavailability};
 use quorate_types::{LeaseId, MemberId, Revision, Term};
 use thiserror::Error;
 
@@ -138,10 +138,11 @@ pub enum Error {
         /// The leader as far as this member knows.
         leader: Option<MemberId>,
     },
-    /// No leader, no quorum, or a member that is stopping. [`Unavailability::of`](crate::Unavailability::of) tells
-    /// some reasons apart.
+    /// No leader, no quorum, or a member that is stopping.
     #[error("store unavailable: {reason}")]
     Unavailable {
+        /// The cause, if it is one that callers tell apart; `None` for others, such as a lost leader.
+        kind: Option<Unavailability>,
         /// Why.
         reason: String,
         /// Whether the request may have been applied.
@@ -171,7 +172,19 @@ impl Error {
 
     /// An unavailable store that certainly did not apply the request.
     pub fn unavailable(reason: impl Into<String>) -> Self {
-        Self::Unavailable { reason: reason.into(), certainty: Certainty::DefinitelyNot }
+        Self::unavailable_with(reason, Certainty::DefinitelyNot)
+    }
+
+    /// An unavailable store, with what is known about the request's fate.
+    pub fn unavailable_with(reason: impl Into<String>, certainty: Certainty) -> Self {
+        Self::Unavailable { kind: None, reason: reason.into(), certainty }
+    }
+
+    /// The [`Error::Unavailable`] whose `reason` another process has sent or stored. Encoded errors
+    /// have no field for the kind, so the kind is taken from the start of the reason.
+    pub fn decode_unavailable(reason: impl Into<String>, certainty: Certainty) -> Self {
+        let reason = reason.into();
+        Self::Unavailable { kind: Unavailability::decode(&reason), reason, certainty }
     }
 
     /// Whether the same request may succeed later without being changed.

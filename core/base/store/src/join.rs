@@ -9,7 +9,6 @@
 
 use crate::{Error, KeyRange, KeyValue, Op, OpResponse, RangeRequest, RangeResponse, Store, Txn};
 use bytes::Bytes;
-use futures::future::try_join_all;
 use quorate_types::Revision;
 
 /// The most keys that the first step asks for. Each later one doubles what it has, because a store may
@@ -47,14 +46,13 @@ pub struct JoinResponse {
     pub rows: Vec<KeyValue>,
 }
 
-/// Answers a request with plain reads, of which `at_once` transactions of rows are under way together.
+/// Answers a request with plain reads.
 ///
 /// # Errors
 /// As for [`Store::range`].
 pub async fn in_steps<S: Store + ?Sized>(
     store: &S,
     request: JoinRequest,
-    at_once: usize,
 ) -> Result<JoinResponse, Error> {
     let limit = if request.range.limit == 0 { usize::MAX } else { request.range.limit };
     let least = if request.row_prefix.is_some() { FIRST_ENTRIES } else { FIRST_KEYS };
@@ -71,7 +69,7 @@ pub async fn in_steps<S: Store + ?Sized>(
         bytes += size(&found);
         if let Some(prefix) = &request.row_prefix {
             let mut joined = 0;
-            for entries in found.chunks(at_once * TRANSACTION_ROWS) {
+            for entries in found.chunks(TRANSACTION_ROWS) {
                 let rows = read_rows(store, prefix, entries, revision).await?;
                 bytes += size(&rows);
                 response.rows.extend(rows);
@@ -156,16 +154,12 @@ async fn read_rows<S: Store + ?Sized>(
     entries: &[KeyValue],
     revision: Revision,
 ) -> Result<Vec<KeyValue>, Error> {
-    let mut transactions = Vec::new();
-    for entries in entries.chunks(TRANSACTION_ROWS) {
-        let reads = entries.iter().map(|entry| {
-            let key = [prefix, entry.value.get(1..).unwrap_or_default()].concat();
-            Op::Range(RangeRequest::key(key).at(revision).serializable())
-        });
-        transactions.push(store.txn(Txn::ops(reads)));
-    }
-    let done = try_join_all(transactions).await?;
-    Ok(done.into_iter().flat_map(|done| ranges(done.responses)).flat_map(|it| it.kvs).collect())
+    let reads = entries.iter().map(|entry| {
+        let key = [prefix, entry.value.get(1..).unwrap_or_default()].concat();
+        Op::Range(RangeRequest::key(key).at(revision).serializable())
+    });
+    let done = store.txn(Txn::ops(reads)).await?;
+    Ok(ranges(done.responses).into_iter().flat_map(|found| found.kvs).collect())
 }
 
 fn ranges(responses: Vec<OpResponse>) -> Vec<RangeResponse> {

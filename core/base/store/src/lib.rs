@@ -31,7 +31,6 @@ mod error;
 pub mod join;
 mod kv;
 mod lease;
-mod legacy;
 mod memory;
 mod range;
 mod shape;
@@ -46,8 +45,6 @@ pub use auto_compaction::{AutoCompaction, auto_compact};
 pub use error::{Certainty, Error};
 pub use kv::KeyValue;
 pub use lease::{LeaseGranted, LeaseTimeToLive};
-#[expect(deprecated, reason = "the former name stays usable")]
-pub use legacy::ProgressBell;
 pub use memory::MemoryStore;
 pub use range::{
     Consistency, KeyRange, RangeRequest, RangeResponse, RevisionFilter, Sort, SortTarget,

@@ -74,7 +74,7 @@ pub trait Store: Send + Sync + std::fmt::Debug + 'static {
     /// As for [`Store::range`].
     #[doc(hidden)]
     async fn read_join(&self, request: JoinRequest) -> Result<JoinResponse, Error> {
-        in_steps(self, request, 1).await
+        in_steps(self, request).await
     }
 
     /// Runs a transaction.

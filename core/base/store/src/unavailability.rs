@@ -1,10 +1,10 @@
 //! The reasons for [`Error::Unavailable`] that callers tell apart.
 //!
-//! That variant is released, and applications retry on it, so it can neither gain a field nor be split. The kind is
-//! therefore encoded as the start of its `reason`, here and nowhere else. It passes through members of earlier releases
-//! in that form, and is part of the outcomes that checksums guard, so these texts must not change.
+//! On the wire and in stored outcomes, the kind is the start of the error's `reason`. Other processes parse these
+//! texts, and checksums guard them, so they must not change.
 
-use crate::Error;
+use crate::{Certainty, Error};
+use std::fmt::Display;
 
 /// A particular reason for [`Error::Unavailable`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub enum Unavailability {
 impl Unavailability {
     const ALL: [Self; 4] = [Self::TooManyRequests, Self::Corrupt, Self::Stopped, Self::ShutDown];
 
-    /// The `reason` of the error.
+    /// The text that the error's `reason` begins with.
     #[must_use]
     pub const fn reason(self) -> &'static str {
         match self {
@@ -39,13 +39,32 @@ impl Unavailability {
     /// The error of a request that certainly had no effect.
     #[must_use]
     pub fn error(self) -> Error {
-        Error::unavailable(self.reason())
+        self.error_with(Certainty::DefinitelyNot)
+    }
+
+    /// The error of a request, with what is known about the request's fate.
+    #[must_use]
+    pub fn error_with(self, certainty: Certainty) -> Error {
+        Error::Unavailable { kind: Some(self), reason: self.reason().to_owned(), certainty }
+    }
+
+    /// As [`Unavailability::error`], with a cause or advice after the kind's own text.
+    pub fn because(self, detail: impl Display) -> Error {
+        let reason = format!("{}: {detail}", self.reason());
+        Error::Unavailable { kind: Some(self), reason, certainty: Certainty::DefinitelyNot }
     }
 
     /// The kind of an error; `None` for other reasons, such as a lost leader, and for other errors.
     #[must_use]
     pub fn of(error: &Error) -> Option<Self> {
-        let Error::Unavailable { reason, .. } = error else { return None };
+        match error {
+            Error::Unavailable { kind, .. } => *kind,
+            _ => None,
+        }
+    }
+
+    /// The kind whose text an encoded reason begins with.
+    pub(crate) fn decode(reason: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| reason.starts_with(kind.reason()))
     }
 }
@@ -54,15 +73,21 @@ impl Unavailability {
 mod tests {
     use super::*;
 
+    fn decoded(error: &Error) -> Error {
+        let Error::Unavailable { reason, certainty, .. } = error else { panic!("{error}") };
+        Error::decode_unavailable(reason, *certainty)
+    }
+
     #[test]
-    fn a_kind_survives_added_advice_and_is_not_found_within_other_reasons() {
+    fn a_kind_survives_the_wire_and_is_not_found_within_other_reasons() {
         for kind in Unavailability::ALL {
-            let reason = kind.reason();
-            assert_eq!(Unavailability::of(&kind.error()), Some(kind));
-            let explained = Error::unavailable(format!("{reason}: start the others"));
-            assert_eq!(Unavailability::of(&explained), Some(kind));
-            let quoted = Error::unavailable(format!("no machine {reason:?}"));
-            assert_eq!(Unavailability::of(&quoted), None);
+            let explained = kind.because("start the others");
+            for error in [kind.error(), kind.error_with(Certainty::Unknown), explained] {
+                assert_eq!(Unavailability::of(&error), Some(kind));
+                assert_eq!(decoded(&error), error);
+            }
+            let quoted = Error::unavailable(format!("no machine {:?}", kind.reason()));
+            assert_eq!(Unavailability::of(&decoded(&quoted)), None);
         }
     }
 }

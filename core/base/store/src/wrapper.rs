@@ -36,7 +36,7 @@ pub trait StoreWrapper: Send + Sync + std::fmt::Debug + 'static {
     where
         Self: Sized,
     {
-        Box::pin(in_steps(self, request, 1))
+        Box::pin(in_steps(self, request))
     }
 
     fn txn<'s: 'f, 'f>(&'s self, txn: Txn) -> Reply<'f, TxnResponse> {
