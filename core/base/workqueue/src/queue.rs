@@ -1,7 +1,7 @@
 //! The work queue: a deduplicating delay queue as a pure state machine, to which time is passed.
 //!
 //! Invariants: a key is processed by at most one worker at a time; if it is added meanwhile, however often,
-//! it is processed once more afterwards; no key is processed before it is due, nor while it rests; ready keys are
+//! it is processed once more afterwards; no key is processed before it is due, nor while it pauses; ready keys are
 //! processed in the order in which they became ready. Memory is bounded by the number of distinct keys.
 //!
 //! ```
@@ -47,7 +47,7 @@ struct KeyState {
     wait: Wait,
     failures: u32,
     /// Until when it is not processed again, even if it is added.
-    rest: Option<Monotonic>,
+    pause: Option<Monotonic>,
 }
 
 /// The queue. See the [module](self) for its guarantees.
@@ -87,7 +87,7 @@ impl<K: Ord + Clone> WorkQueue<K> {
     /// Makes a key ready now. A key that is being processed is processed again afterwards.
     pub fn add(&mut self, key: K) {
         let state = self.keys.entry(key.clone()).or_default();
-        if let Some(until) = state.rest {
+        if let Some(until) = state.pause {
             return self.add_at(key, until);
         }
         if let Wait::Until(due) = state.wait {
@@ -109,7 +109,7 @@ impl<K: Ord + Clone> WorkQueue<K> {
     /// Makes a key ready at a time; the earliest of several times counts.
     pub fn add_at(&mut self, key: K, due: Monotonic) {
         let state = self.keys.entry(key.clone()).or_default();
-        let due = state.rest.map_or(due, |until| until.max(due));
+        let due = state.pause.map_or(due, |until| until.max(due));
         match state.wait {
             Wait::Ready => return,
             Wait::Until(earlier) if earlier <= due => return,
@@ -137,15 +137,15 @@ impl<K: Ord + Clone> WorkQueue<K> {
         let state = self.keys.entry(key.clone()).or_default();
         state.running = true;
         state.wait = Wait::Never;
-        state.rest = None;
+        state.pause = None;
         Some((key, now - since))
     }
 
-    /// Lets a key that is being processed rest afterwards: it is not processed again before this time, however
+    /// Lets a key that is being processed pause afterwards: it is not processed again before this time, however
     /// often it is added. Call it before [`WorkQueue::finish`].
-    pub fn rest(&mut self, key: &K, until: Monotonic) {
+    pub fn pause(&mut self, key: &K, until: Monotonic) {
         if let Some(state) = self.keys.get_mut(key) {
-            state.rest = Some(until);
+            state.pause = Some(until);
         }
     }
 
@@ -158,7 +158,7 @@ impl<K: Ord + Clone> WorkQueue<K> {
             Outcome::Failed => state.failures.saturating_add(1),
             Outcome::Done | Outcome::After(_) => 0,
         };
-        let (failures, rest) = (state.failures, state.rest);
+        let (failures, pause) = (state.failures, state.pause);
         // Keys that were added during the processing enter the lists only now.
         match std::mem::take(&mut state.wait) {
             Wait::Ready => self.add(key.clone()),
@@ -173,7 +173,7 @@ impl<K: Ord + Clone> WorkQueue<K> {
             }
         }
         if self.keys.get(key).is_some_and(|state| state.wait == Wait::Never) {
-            match rest {
+            match pause {
                 Some(until) => {
                     self.delayed.insert((until, key.clone()));
                 }
@@ -234,7 +234,7 @@ impl<K: Ord + Clone> WorkQueue<K> {
                     self.ready.push_back((key, due));
                     self.adds += 1;
                 }
-                // The rest is over, and the key was not added meanwhile.
+                // The pause is over, and the key was not added meanwhile.
                 Wait::Never if !state.running => {
                     self.keys.remove(&key);
                 }

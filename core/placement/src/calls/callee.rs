@@ -226,7 +226,7 @@ impl Target {
                     return None;
                 }
                 let handler = context.methods.get(kind, method.as_bytes()).ok()?;
-                let origin = if kind == Kind::Call { Origin::current() } else { Origin::External };
+                let origin = if kind == Kind::Call { Origin::current() } else { Origin::Outside };
                 let admission = Admission::of_item(&grant, &handler, origin).ok()?;
                 Some((handler, admission))
             }

@@ -73,21 +73,21 @@ fn a_throttled_key_waits_however_often_it_is_added() {
     queue.add('a');
     assert_eq!(queue.pop(at(0)), Some('a'));
     queue.add('a');
-    queue.rest(&'a', at(10));
+    queue.pause(&'a', at(10));
     queue.finish(&'a', at(1), Outcome::Done, 0);
     queue.add('a');
     assert_eq!((queue.pop(at(9)), queue.next_due(at(9))), (None, Some(at(10))));
     assert_eq!(queue.pop(at(10)), Some('a'));
     // It is forgotten once it has rested, unless it is added meanwhile.
-    queue.rest(&'a', at(20));
+    queue.pause(&'a', at(20));
     queue.finish(&'a', at(11), Outcome::Done, 0);
     let mut added = queue.clone();
     assert_eq!(queue.pop(at(20)), None);
     assert!(queue.is_empty());
     added.add('a');
     assert_eq!((added.pop(at(19)), added.pop(at(20))), (None, Some('a')));
-    // Its own requeue time does not shorten the rest.
-    added.rest(&'a', at(40));
+    // Its own requeue time does not shorten the pause.
+    added.pause(&'a', at(40));
     added.finish(&'a', at(21), Outcome::After(Duration::from_millis(5)), 0);
     assert_eq!((added.pop(at(39)), added.pop(at(40))), (None, Some('a')));
 }
