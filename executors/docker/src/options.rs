@@ -22,7 +22,8 @@ pub struct DockerOptions {
     /// Network mode of the containers. The default is `host`: pods then have the addresses that the
     /// agent assigns, as with plain processes.
     pub network: String,
-    /// When to pull the image of a job. Pods have their own policy.
+    /// When to pull the image of a job, or an image that is missing when a container is created. Otherwise pods have
+    /// their own policy.
     pub pull: PullPolicy,
     /// Maximum size in bytes of the images that this node has pulled. Beyond it, the least recently
     /// used ones that no container uses are deleted. Other images are never deleted. 20 GiB by

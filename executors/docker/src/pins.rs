@@ -181,7 +181,7 @@ mod tests {
         for _ in 0..2 {
             node.executor.create_task(&node.spec).await.unwrap();
         }
-        let source = node.engine.world().blueprints[&node.name].binds[0].source.clone();
+        let source = node.engine.world().configs[&node.name].binds[0].source.clone();
         let need = Need::Privilege("CAP_SYS_ADMIN in the machine's mount namespace");
         let Some(()) = require(need, source != sub) else { return };
         replace_by_a_link(&sub);

@@ -39,6 +39,11 @@ impl Shared {
         Ok(())
     }
 
+    /// Like [`Shared::pull`], with the executor's own pull policy and without logins.
+    pub(crate) async fn prepare(&self, image: &str) -> Result<(), Error> {
+        self.pull(image, &Pull { policy: self.options.pull, logins: Vec::new() }).await
+    }
+
     async fn describe(&self, image: &str) -> Option<Image> {
         self.calls.ask(self.calls.engine.image(image)).await.ok().flatten()
     }

@@ -41,7 +41,7 @@ pub(crate) enum Injection {
 pub(crate) struct EngineState {
     pub(crate) containers: BTreeMap<String, Container>,
     /// What each container was created from.
-    pub(crate) blueprints: BTreeMap<String, ContainerConfig>,
+    pub(crate) configs: BTreeMap<String, ContainerConfig>,
     pub(crate) images: BTreeSet<String>,
     /// The user that images specify.
     pub(crate) user: String,
@@ -173,7 +173,7 @@ impl EngineState {
         if self.containers.contains_key(name) || self.reserved.contains_key(name) {
             return Err(EngineError::Conflict(format!("the name {name} is in use")));
         }
-        self.blueprints.insert(name.to_owned(), container_config.clone());
+        self.configs.insert(name.to_owned(), container_config.clone());
         let container = Container {
             id: format!("id-of-{name}"),
             labels: container_config.labels.clone(),

@@ -54,7 +54,7 @@ async fn a_sandbox_holds_the_namespaces_that_the_tasks_of_a_pod_share() {
         let mut spec = node.spec.clone();
         (spec.id.attempt, spec.pid_namespace, spec.ipc_namespace) = (attempt, pid, ipc);
         node.executor.create_task(&spec).await.unwrap();
-        let made = node.engine.world().blueprints[&names::container(&spec.id)].clone();
+        let made = node.engine.world().configs[&names::container(&spec.id)].clone();
         (made.processes, made.ipc)
     };
     let (host, pod) = (Some("host".to_owned()), Some(format!("container:{sandbox}")));
