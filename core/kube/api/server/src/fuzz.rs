@@ -220,7 +220,7 @@ pub fn schemas(data: &[u8]) {
 
 /// Reads a file of manifests. Every object in it survives a round trip through JSON.
 pub fn manifests(data: &[u8]) {
-    let Ok(text) = manifest::text("file.yaml", data.to_vec()) else { return };
+    let Ok(text) = manifest::text("file.yaml", data) else { return };
     for document in manifest::parse("file.yaml", &text) {
         match document {
             // A list would be split into its items.
