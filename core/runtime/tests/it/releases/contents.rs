@@ -1,6 +1,7 @@
-//! What `recorder.rs` has written is all there, and goes on working.
+//! What `recorder/fill.rs` has written is all there, and goes on working.
 
 use super::keys::{BY_MOMENT, Priority, Visitor, moments, visit_tables};
+use super::recording::Recording;
 use super::shop::{
     BY_CUSTOMER, BY_EMAIL, BY_TAG, CUSTOMERS, Command, DISTANT, Facts, ORDERS, Placements, REFUNDS,
     SHARDS, Shop, customer, execute, order,
@@ -8,19 +9,21 @@ use super::shop::{
 use futures::future::{LocalBoxFuture, join_all};
 use quorate_runtime::{Client, Instance, Key, Page, Table, machine};
 use quorate_test_support::eventually;
+use std::collections::BTreeMap;
 
 /// Checks everything through the last instance. Returns the placements of all.
-pub(super) async fn check(instances: &[Instance], facts: &Facts) -> Vec<Placements> {
+pub(super) async fn check(instances: &[Instance], recording: &Recording) -> Vec<Placements> {
     let instance = instances.last().unwrap();
     let shop = instance.machine::<Shop>().unwrap();
     check_timers(instance, &shop).await;
     check_rows(instance, &shop).await;
     check_indexes(&shop).await;
-    let mut key_checks = KeyChecks { shop: &shop, checks: Vec::new() };
+    let has_equal_keys = recording.release == "0.4.0";
+    let mut key_checks = KeyChecks { shop: &shop, has_equal_keys, checks: Vec::new() };
     visit_tables(&mut key_checks);
     join_all(key_checks.checks).await;
     let placements = join_all(instances.iter().map(Placements::serve)).await;
-    check_items(placements.last().unwrap(), facts).await;
+    check_items(placements.last().unwrap(), &recording.facts).await;
     check_commands(instance, &shop).await;
     placements
 }
@@ -59,6 +62,8 @@ fn keys<K, V>(page: Result<Page<K, V>, machine::Error>) -> Vec<K> {
 
 struct KeyChecks<'a> {
     shop: &'a Client<Shop>,
+    /// Whether equal keys with different bytes have a row each. Otherwise the last of them has replaced the others.
+    has_equal_keys: bool,
     checks: Vec<LocalBoxFuture<'static, ()>>,
 }
 
@@ -67,7 +72,13 @@ impl Visitor for KeyChecks<'_> {
         let name = table.name();
         let table = self.shop.table(table);
         let mut rows: Vec<_> = keys.into_iter().zip(0..).collect();
-        rows.sort();
+        if self.has_equal_keys {
+            rows.sort();
+        } else {
+            let mut last = BTreeMap::new();
+            last.extend(rows);
+            rows = last.into_iter().collect();
+        }
         self.checks.push(Box::pin(async move {
             assert_eq!(table.all().await.unwrap().rows, rows, "{name}");
             for (key, position) in rows {

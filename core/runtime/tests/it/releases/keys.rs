@@ -66,6 +66,6 @@ pub(crate) fn visit_tables(visitor: &mut impl Visitor) {
     visitor.visit(Table::new("unit"), vec![()]);
     visitor.visit(Table::new("chrono"), moments().into());
     visitor.visit(PRIORITIES, vec![Priority::High, Priority::Low, Priority::Normal]);
-    // The release stores equal keys as two rows.
+    // Release 0.4.0 stores equal keys as two rows.
     visitor.visit(Table::new("caseless"), ["Ops", "Zed", "ada", "ops"].map(caseless).into());
 }

@@ -1,4 +1,4 @@
-//! The application whose data is recorded. It compiles with the release and with today's code.
+//! The application whose data is recorded. It compiles with the releases and with today's code.
 
 use super::keys::{BY_MOMENT, Visitor, visit_tables};
 use quorate_runtime::{

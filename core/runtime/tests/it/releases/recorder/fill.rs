@@ -1,44 +1,29 @@
-//! The program that `record` builds with a release. It fills the folders `lone` and `cluster` in the one that it is given.
+//! What the recorders of all releases write. `contents.rs` checks it.
 
-#![allow(dead_code, clippy::unwrap_used, reason = "it shares modules with tests")]
-
-mod caseless;
-mod keys;
-mod shop;
-
-use futures::future::{join_all, try_join_all};
-use quorate_runtime::Instance;
-use quorate_runtime::seams::unused_loopback;
-use quorate_test_support::eventually;
-use shop::{
-    Command, DISTANT, Facts, ORDERS, Placements, SHARDS, Shop, clustered, customer, execute, lone,
-    order,
+use crate::shop::{
+    Command, DISTANT, Facts, ORDERS, Placements, SHARDS, Shop, customer, execute, order,
 };
-use std::path::{Path, PathBuf};
+use futures::future::{join_all, try_join_all};
+use quorate_runtime::seams::unused_loopback;
+use quorate_runtime::{Instance, InstanceBuilder};
+use quorate_test_support::eventually;
+use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-#[tokio::main]
-async fn main() {
-    let root = PathBuf::from(std::env::args_os().nth(1).unwrap());
-
-    let dir = root.join("lone");
-    let instances = [lone(&dir).start().await.unwrap()];
-    let _placements = fill(&instances, &dir).await;
-    instances[0].shutdown().await.unwrap();
-
-    let dir = root.join("cluster");
+/// Starts three voters, and then a fourth instance. `builder` gets the addresses of all, and the number of one.
+pub(crate) async fn start_cluster(
+    builder: impl Fn(&[String], usize) -> InstanceBuilder,
+) -> Vec<Instance> {
     let addresses: Vec<_> = unused_loopback(4).unwrap().iter().map(ToString::to_string).collect();
-    let start = |number| clustered(&dir, &addresses, number).start();
+    let start = |number| builder(&addresses, number).start();
     let mut instances = try_join_all((0..3).map(start)).await.unwrap();
     eventually("three voters", async || instances.iter().all(Instance::is_voter)).await;
     instances.push(start(3).await.unwrap());
-    let _placements = fill(&instances, &dir).await;
-    // The others leave their leases and grants behind, and a log that has to be replayed.
-    instances[2].shutdown().await.unwrap();
-    join_all(instances.iter().map(Instance::kill)).await;
+    instances
 }
 
-async fn fill(instances: &[Instance], dir: &Path) -> Vec<Placements> {
+/// Fills the tables and the placements, and writes `facts.json`.
+pub(crate) async fn fill(instances: &[Instance], dir: &Path) -> Vec<Placements> {
     let first = &instances[0];
     fill_tables(first).await;
     let placements = join_all(instances.iter().map(Placements::serve)).await;
@@ -46,12 +31,16 @@ async fn fill(instances: &[Instance], dir: &Path) -> Vec<Placements> {
     let names = instances.iter().map(|instance| instance.name().to_owned()).collect();
     let facts = Facts { cluster_id: first.cluster_id().0, names, epochs };
     std::fs::write(dir.join("facts.json"), serde_json::to_vec(&facts).unwrap()).unwrap();
-
-    // This one is due only when the instances have stopped.
-    execute(first, Command::ExpireAt(4, SystemTime::now() + Duration::from_secs(10))).await;
-    first.backup(dir.join("backup")).await.unwrap();
-    assert!(first.machine::<Shop>().unwrap().table(ORDERS).get(&4).await.unwrap().is_some());
     placements
+}
+
+/// Sets a timer that cancels order 4 when the instances have stopped.
+pub(crate) async fn set_last_timer(instance: &Instance) {
+    execute(instance, Command::ExpireAt(4, SystemTime::now() + Duration::from_secs(10))).await;
+}
+
+pub(crate) async fn assert_last_timer_is_pending(instance: &Instance) {
+    assert!(instance.machine::<Shop>().unwrap().table(ORDERS).get(&4).await.unwrap().is_some());
 }
 
 async fn fill_tables(instance: &Instance) {
@@ -74,7 +63,7 @@ async fn fill_tables(instance: &Instance) {
     let remembered = Command::Place(order("bob", 5));
     shop.execute_once(shop.idempotency_key("fifth"), remembered).await.unwrap().unwrap();
     execute(instance, Command::Cancel(5)).await;
-    instance.map::<u64>("/limits/").put("ada", &100).await.unwrap();
+    instance.map::<u64>("/limits/").update("ada", |_| Some(100)).await.unwrap();
 }
 
 /// In a cluster, it pins shards 0 to 2 and order 1 to the second instance, and drains the fourth. Returns the epochs.
