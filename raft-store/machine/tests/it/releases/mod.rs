@@ -1,4 +1,7 @@
-//! A machine whose cluster comes from release 0.3.0 of Quorate, where every member ran each command.
+//! Machines whose clusters come from earlier releases of Quorate.
 
+mod archive;
+mod ledger;
+mod raw;
 mod rolling;
 mod stored;

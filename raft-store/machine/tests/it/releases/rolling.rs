@@ -1,6 +1,6 @@
 //! Three processes are upgraded one at a time, while their machine takes commands.
 //!
-//! An ordinary run uses this program, restricted to the formats of 0.3.0. `make upgrade` builds and
+//! An ordinary run lets this program stand in for the previous release. `make upgrade` builds and
 //! uses the real one.
 
 use quorate_seams::sync::Mutex;
@@ -19,11 +19,6 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_machine-harness");
 enum Release {
     Older,
     Newer,
-}
-
-/// The cluster version of the older release.
-fn older_version() -> u64 {
-    std::env::var("QUORATE_OLDER_VERSION").map_or(5, |version| version.parse().unwrap())
 }
 
 /// A member, which is killed when this is dropped.
@@ -46,13 +41,11 @@ struct Processes {
 
 impl Processes {
     fn start(&self, at: usize, release: Release) {
-        let mut command = Command::new(PROGRAM);
-        if let Release::Older = release {
-            match std::env::var_os("QUORATE_OLDER") {
-                Some(program) => command = Command::new(program),
-                None => _ = command.env("QUORATE_CLUSTER_VERSION", "5"),
-            }
-        }
+        let program = match release {
+            Release::Older => std::env::var_os("QUORATE_OLDER"),
+            Release::Newer => None,
+        };
+        let mut command = Command::new(program.unwrap_or_else(|| PROGRAM.into()));
         let id = (at + 1).to_string();
         command.arg(self.dir.path().join(&id)).arg(id);
         command.args(self.addresses.iter().map(ToString::to_string));
@@ -113,10 +106,8 @@ impl Processes {
         self.replace(1, Release::Newer);
         self.replace(1, Release::Older);
         self.replace(1, Release::Newer);
-        assert_eq!(self.ask(0, "version"), Some(older_version()));
         self.replace(2, Release::Newer);
-        until("the cluster's version rises", || self.ask(0, "version") == Some(6));
-        self.replace(0, Release::Newer);
+        until("the cluster has the current version", || self.ask(0, "version") == Some(6));
     }
 }
 

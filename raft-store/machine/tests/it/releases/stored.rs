@@ -1,5 +1,6 @@
-//! The data that `record` has made with the program of commit `08fbc13f`.
+//! The data that `record` has made with release 0.3.0, where every member ran each command of a typed machine.
 
+use super::archive::unpack;
 use crate::bank::only;
 use crate::cluster::{Cluster, RunsOn, id};
 use quorate_machine::{State, StateMachine};
@@ -9,9 +10,6 @@ use quorate_types::ClusterId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::marker::PhantomData;
-use std::process::Command;
-
-const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/releases/0.3.0.tar.gz");
 
 /// Counts commands of a type. The recorded ones are numbers.
 #[derive(Default)]
@@ -33,11 +31,7 @@ impl<C: Serialize + DeserializeOwned + Send + Sync + 'static> StateMachine for C
 
 fn unpacked() -> Cluster {
     let cluster = Cluster::new(RunsOn::Leader, 1);
-    let tar = Command::new("tar")
-        .args(["--no-same-owner", "-xzf", ARCHIVE, "-C"])
-        .arg(cluster.dir.path())
-        .status();
-    assert!(tar.unwrap().success());
+    unpack("0.3.0", cluster.dir.path());
     cluster
 }
 
