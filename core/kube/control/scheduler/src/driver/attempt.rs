@@ -158,7 +158,7 @@ impl SchedulerState {
                     ..Waiting::new(pod, verdict)
                 });
             }
-            volumes.assume(&steps.changes);
+            self.cluster.volumes.assume(&steps.changes);
             changes.extend(steps.changes);
         }
         let failures = self.lanes[lane].queue.failures(pod.unit());

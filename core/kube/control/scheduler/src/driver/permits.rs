@@ -213,7 +213,7 @@ fn prepare(profile: &SchedulerProfile, binding: &mut Binding) -> Result<(), Arc<
         if own.is_none()
             && let Some(changes) = plugin.bind(state, pod, &binding.node).map_err(panic_verdict)?
         {
-            if !changes.iter().any(|change| changes_pod(change, &pod)) {
+            if !changes.iter().any(|change| changes_pod(change, &pod.entry.info)) {
                 let why = format!("plugin {} did not bind the pod", plugin.name());
                 return Err(FitError::of(plugin.name(), why));
             }
