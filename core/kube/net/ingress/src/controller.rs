@@ -8,7 +8,7 @@ use crate::server::Server;
 use crate::upload_budget::{MAX_UPLOAD_BYTES, UploadBudget};
 use crate::upstream::{self, Upstreams};
 use crate::workers::Workers;
-use crate::writer::{Reach, Writer};
+use crate::writer::{ListenStatus, Writer};
 use quorate_kinds::Node;
 use quorate_network::policy::{PolicyTable, PolicyWatch};
 use quorate_network::{
@@ -367,7 +367,7 @@ impl Controller {
         }
     }
 
-    fn reach(&self) -> Reach {
+    fn listen_status(&self) -> ListenStatus {
         let mut open = BTreeSet::new();
         let mut faults = Vec::new();
         for (address, listening) in &*self.listening.borrow() {
@@ -384,16 +384,16 @@ impl Controller {
                 open.insert(address.ip());
             }
         }
-        Reach { open, fault: if faults.is_empty() { None } else { Some(faults.join("; ")) } }
+        ListenStatus { open, fault: if faults.is_empty() { None } else { Some(faults.join("; ")) } }
     }
 
     /// Returns `false` if this has to be retried.
     async fn report(&mut self, snapshot: Snapshot) -> bool {
-        let reach = self.reach();
+        let listen_status = self.listen_status();
         match &mut self.reports {
-            Reports::Objects(writer) => writer.write(&self.config, snapshot, reach).await,
+            Reports::Objects(writer) => writer.write(&self.config, snapshot, listen_status).await,
             Reports::Node(report) => {
-                report(reach.fault);
+                report(listen_status.fault);
                 true
             }
         }

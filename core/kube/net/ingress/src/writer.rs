@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 /// Where a proxy listens, and why it does not elsewhere.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Reach {
+pub(crate) struct ListenStatus {
     pub(crate) open: BTreeSet<IpAddr>,
     pub(crate) fault: Option<String>,
 }
@@ -27,7 +27,7 @@ pub(crate) struct Writer {
     /// See [`IngressOptions::reports_problems`](crate::IngressOptions::reports_problems).
     reports_problems: bool,
     pub(crate) stale: BTreeSet<ObjectKey>,
-    reach: Reach,
+    listen_status: ListenStatus,
     /// What is left out of the Services of the backends.
     omissions: BTreeMap<ObjectKey, Omission>,
     reported: BTreeMap<ObjectKey, Problems>,
@@ -40,7 +40,7 @@ impl Writer {
             events,
             reports_problems,
             stale: BTreeSet::new(),
-            reach: Reach::default(),
+            listen_status: ListenStatus::default(),
             omissions: BTreeMap::new(),
             reported: BTreeMap::new(),
         }
@@ -73,10 +73,10 @@ impl Writer {
         &mut self,
         config: &Config,
         snapshot: Snapshot,
-        reach: Reach,
+        listen_status: ListenStatus,
     ) -> bool {
-        if reach != self.reach {
-            self.reach = reach;
+        if listen_status != self.listen_status {
+            self.listen_status = listen_status;
             self.stale.extend(config.ingresses.parts().map(|(key, _)| key.clone()));
         }
         let mut changes = Vec::new();
@@ -91,7 +91,8 @@ impl Writer {
             }
             self.reported.insert(key.clone(), problems);
             changes.extend(
-                status::update(&ingress, &self.reach.open, &is_local).map(|change| vec![change]),
+                status::update(&ingress, &self.listen_status.open, &is_local)
+                    .map(|change| vec![change]),
             );
         }
         drop(snapshot);
@@ -114,7 +115,8 @@ impl Writer {
             problems.extend(config.problems(key));
             problems.extend(backends::problems(config, snapshot, key));
         }
-        problems.extend(self.reach.fault.clone().map(|fault| ("AddressUnavailable", fault)));
+        problems
+            .extend(self.listen_status.fault.clone().map(|fault| ("AddressUnavailable", fault)));
         for service in rules.backends().map(|backend| &backend.service) {
             if let Some(omission) = self.omissions.get(service) {
                 problems

@@ -81,14 +81,14 @@ impl Socket for UdpSocket {
 }
 
 /// Tells the kernel's rules about a frontend, for as long as this value exists.
-pub(crate) struct Notice<'l> {
+pub(crate) struct FrontendRegistration<'l> {
     listeners: &'l Listeners,
     frontend: Frontend,
     /// The port to which it is redirected; `None` if somebody else listens on its address.
     to: Option<u16>,
 }
 
-impl<'l> Notice<'l> {
+impl<'l> FrontendRegistration<'l> {
     fn new(listeners: &'l Listeners, frontend: Frontend, to: Option<u16>) -> Self {
         match to {
             Some(port) => {
@@ -100,7 +100,7 @@ impl<'l> Notice<'l> {
     }
 }
 
-impl Drop for Notice<'_> {
+impl Drop for FrontendRegistration<'_> {
     fn drop(&mut self) {
         let Self { listeners, frontend, to } = *self;
         match to {
@@ -118,7 +118,7 @@ pub(crate) async fn listen<S: Socket>(
     address: SocketAddr,
     port: Port,
     shared: &Shared,
-) -> (S, Option<Notice<'_>>) {
+) -> (S, Option<FrontendRegistration<'_>>) {
     let (listeners, frontend) = (&shared.listeners, Frontend { protocol: S::PROTOCOL, address });
     let (mut occupied, reported) = (None, Once::new());
     let is_taken =
@@ -133,7 +133,7 @@ pub(crate) async fn listen<S: Socket>(
                 shared.refusals.record(Cause::Privileged(address));
             }
             (Port::Own | Port::External, ErrorKind::AddrInUse) => {
-                occupied = Some(Notice::new(listeners, frontend, None));
+                occupied = Some(FrontendRegistration::new(listeners, frontend, None));
                 // A socket on just this address usually belongs to another proxy of the cluster.
                 match port {
                     _ if reported.is_completed() || !is_taken() => {}
@@ -162,7 +162,11 @@ pub(crate) async fn listen<S: Socket>(
     let retry = shared.options.bind_retry;
     let (socket, bound) = bind_when_free(open, &shared.seams.clock, retry, refused).await;
     drop(occupied);
-    (socket, (port == Port::Redirected).then(|| Notice::new(listeners, frontend, Some(bound))))
+    (
+        socket,
+        (port == Port::Redirected)
+            .then(|| FrontendRegistration::new(listeners, frontend, Some(bound))),
+    )
 }
 
 impl Listeners {

@@ -78,11 +78,12 @@ impl NodeResources {
         let machine = Capacity::default();
         let offered = |name: &str| self.offered.get(name).copied();
         let memory = offered("memory").unwrap_or(machine.memory);
-        let pods = offered("pods").map_or(machine.pods.into(), |pods| pods.units());
+        let count = |pods: Quantity| u32::try_from(pods.units().max(0)).unwrap_or(u32::MAX);
+        let pods = offered("pods").map_or(machine.pods, count);
         let own = [
             ("cpu", offered("cpu").unwrap_or(machine.cpu)),
             ("memory", memory),
-            ("pods", Quantity::from_units(pods.clamp(0, u32::MAX.into()))),
+            ("pods", Quantity::from_units(pods.into())),
         ];
         let own = own.map(|(name, amount)| (name.to_owned(), amount));
         let all: Amounts = self.offered.clone().into_iter().chain(own).collect();

@@ -4,7 +4,7 @@
 //! whichever agent does either.
 
 use crate::devices::Allocation;
-use crate::volumes::remains::is_freed;
+use crate::volumes::pod_cleanup::is_freed;
 use quorate_executor::record;
 use quorate_seams::{OsDisk, disk};
 use serde::{Deserialize, Serialize};

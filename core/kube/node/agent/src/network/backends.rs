@@ -5,10 +5,10 @@
 //! backends, no packet for a pod leaves it unencrypted, even while the pod's node is still unknown.
 
 use crate::PodAddresses;
+use crate::backend::ports;
 use crate::backend::{HostGateway, NetworkBackend, PeerNode, Tls};
 use crate::base::object::endpoint_of;
 use crate::network::plain_routes::{Link, PlainRoutes};
-use crate::network::ports;
 use quorate_metrics::guard::Call;
 use quorate_network::node_addresses::PUBLIC_ADDRESS;
 use quorate_pod_network::firewall::Port;

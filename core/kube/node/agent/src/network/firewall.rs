@@ -2,8 +2,8 @@
 
 use super::manager::NetworkManager;
 use super::mode::NetworkMode;
+use crate::backend::ports;
 use crate::context::NodeContext;
-use crate::network::ports;
 use quorate_pod_network::Monitor;
 use quorate_pod_network::firewall::{self, Missing};
 use quorate_seams::{SharedClock, spawn_blocking};

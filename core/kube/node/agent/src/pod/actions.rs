@@ -9,7 +9,7 @@ use super::{PodUpdate, PodWorker};
 use crate::base::error::BoxError;
 use crate::lifecycle::hooks::{GracefulStop, StopOutcome};
 use crate::lifecycle::status::ContainerEvent;
-use crate::volumes::remains::{self, Logs};
+use crate::volumes::pod_cleanup::{self, Logs};
 use quorate_executor::{Capabilities, Stop, TaskId};
 use quorate_kinds::k8s_openapi::api::core::v1::Pod;
 use quorate_resources::DeleteOptions;
@@ -251,7 +251,7 @@ impl PodWorker {
         self.disconnect().await?;
         self.managers.volumes.remove_volumes(&self.history.record.uid).await?;
         if self.history.record.eviction.is_some() {
-            remains::remove(self.node.pod_dir(&self.history.record.uid), Logs::Keep).await;
+            pod_cleanup::remove(self.node.pod_dir(&self.history.record.uid), Logs::Keep).await;
         }
         self.managers.network.addresses.lock().note_end(&self.history.record.uid);
         self.history.note_freed();

@@ -37,10 +37,10 @@ pub(crate) mod fuzz;
 mod image_access;
 mod image_volumes;
 mod isolation;
-mod keeper;
 mod managed_files;
 mod managers;
 mod operations;
+mod panic_recovery;
 mod plan;
 mod pod_volumes;
 mod ports;
@@ -66,8 +66,8 @@ mod volume_updater;
 mod withdraw;
 mod worker;
 
-pub(crate) use keeper::keep;
 pub(crate) use managers::Managers;
+pub(crate) use panic_recovery::keep;
 pub(crate) use worker::{PodUpdate, WorkerConfig};
 
 use worker::PodWorker;

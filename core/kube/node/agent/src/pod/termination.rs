@@ -6,7 +6,7 @@ use super::containers::find;
 use super::managed_files::termination_log;
 use crate::context::NodeContext;
 use crate::node::logs::{LogOptions, select};
-use crate::volumes::remains::MAX_MESSAGE_BYTES;
+use crate::volumes::pod_cleanup::MAX_MESSAGE_BYTES;
 use crate::volumes::{find_file, read_start};
 use quorate_executor::TaskId;
 use quorate_kinds::k8s_openapi::api::core::v1::{ContainerState, Pod, PodStatus};

@@ -27,9 +27,9 @@ mod manager;
 pub(crate) mod memory;
 mod mount;
 mod mount_points;
+pub(crate) mod pod_cleanup;
 mod read;
 mod reclaim;
-pub(crate) mod remains;
 mod token;
 mod token_renewal;
 

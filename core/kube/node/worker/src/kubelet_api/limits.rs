@@ -95,11 +95,11 @@ impl Drop for StreamPermit {
 #[derive(Debug)]
 pub(crate) struct Unauthenticated {
     limit: usize,
-    open: Mutex<Arrivals>,
+    open: Mutex<PendingConnections>,
 }
 
 #[derive(Debug, Default)]
-struct Arrivals {
+struct PendingConnections {
     next: u64,
     total: usize,
     /// What closes each connection, by the address of its client and in the order of arrival.
@@ -108,13 +108,13 @@ struct Arrivals {
 
 /// A connection's entry among those that are not authenticated, removed on drop.
 #[derive(Debug)]
-pub(crate) struct Arrival {
+pub(crate) struct PendingConnection {
     table: Arc<Unauthenticated>,
     key: (IpAddr, u64),
     displaced: Arc<Notify>,
 }
 
-impl Arrivals {
+impl PendingConnections {
     fn remove(&mut self, (address, number): (IpAddr, u64)) -> Option<Arc<Notify>> {
         let own = self.by_address.get_mut(&address)?;
         let removed = own.remove(&number)?;
@@ -136,7 +136,7 @@ impl Arrivals {
 
 impl Unauthenticated {
     /// Adds a connection. At the limit, it displaces another one.
-    pub(crate) fn add(self: &Arc<Self>, from: IpAddr) -> Arrival {
+    pub(crate) fn add(self: &Arc<Self>, from: IpAddr) -> PendingConnection {
         let mut open = self.open.lock();
         if open.total >= self.limit
             && let Some(key) = open.first_to_go()
@@ -148,11 +148,11 @@ impl Unauthenticated {
         open.next += 1;
         open.total += 1;
         open.by_address.entry(from).or_default().insert(number, Arc::clone(&displaced));
-        Arrival { table: Arc::clone(self), key: (from, number), displaced }
+        PendingConnection { table: Arc::clone(self), key: (from, number), displaced }
     }
 }
 
-impl Arrival {
+impl PendingConnection {
     /// Waits until the connection has to make room.
     pub(crate) async fn displaced(&self) {
         self.displaced.notified().await;
@@ -164,7 +164,7 @@ impl Arrival {
     }
 }
 
-impl Drop for Arrival {
+impl Drop for PendingConnection {
     fn drop(&mut self) {
         self.leave();
     }
@@ -188,7 +188,8 @@ mod tests {
     #[test]
     fn a_flood_from_one_address_displaces_only_its_own_connections() {
         let table = Limits::new(4).unauthenticated;
-        let is_displaced = |arrival: &Arrival| arrival.displaced().now_or_never().is_some();
+        let is_displaced =
+            |pending: &PendingConnection| pending.displaced().now_or_never().is_some();
         let server = table.add([192, 0, 2, 1].into());
         let flood = [(); 5].map(|()| table.add([192, 0, 2, 2].into()));
         assert!(!is_displaced(&server));

@@ -7,7 +7,7 @@
 //! Invariant: besides the pages of a permitted scraper, a connection carries one request,
 //! and everything that belongs to that ends with the connection.
 
-use crate::kubelet_api::limits::{Arrival, Limits, StreamPermit};
+use crate::kubelet_api::limits::{Limits, PendingConnection, StreamPermit};
 use crate::kubelet_api::request::{EXTENSION, NODE, Request as PodRequest, parameter};
 use crate::kubelet_api::tunnel::{self, Accept, Port};
 use crate::kubelet_api::{Authenticator, CERTIFICATE, PROTOCOL, session};
@@ -117,8 +117,8 @@ impl NodeServer {
         let shown = self.shown.clone();
         Arc::new(move |port, stream| match port {
             Port::Kubelet => {
-                let arrival = handler.limits.unauthenticated.add(Ipv4Addr::UNSPECIFIED.into());
-                handler.clone().serve(stream, |_| None, shown.clone(), arrival).boxed()
+                let pending = handler.limits.unauthenticated.add(Ipv4Addr::UNSPECIFIED.into());
+                handler.clone().serve(stream, |_| None, shown.clone(), pending).boxed()
             }
             Port::Network => {
                 handler.agent.accept_relayed(stream);
@@ -133,14 +133,14 @@ impl NodeServer {
             match quorate_http::descriptors::accept(&self.listener).await {
                 Ok((stream, from)) => {
                     let (handler, shown) = (Arc::clone(&handler), Arc::clone(&self.shown));
-                    let arrival = handler.limits.unauthenticated.add(from.ip());
+                    let pending = handler.limits.unauthenticated.add(from.ip());
                     // Without it, the echo of a key may wait for a round trip.
                     let _ = stream.set_nodelay(true);
                     connections.spawn(handler.serve(
                         Monitored::new(stream),
                         |it| Some(it.get_ref()),
                         shown,
-                        arrival,
+                        pending,
                     ));
                     // A displaced connection is closed before more are accepted.
                     tokio::task::yield_now().await;
@@ -173,17 +173,17 @@ impl Handler {
         stream: S,
         socket: fn(&S) -> Option<&TcpStream>,
         shown: Arc<SingleCertAndKey>,
-        arrival: Arrival,
+        pending: PendingConnection,
     ) {
         let served = async {
             let tls = self.authenticator.tls(shown).map_err(io::Error::other)?;
-            self.connection(stream, socket, tls, &arrival).await
+            self.connection(stream, socket, tls, &pending).await
         };
         tokio::select! {
             served = served => if let Err(error) = served {
                 tracing::warn!(%error, "cannot serve a connection");
             },
-            () = arrival.displaced() => tracing::debug!("closed a connection that has not authenticated"),
+            () = pending.displaced() => tracing::debug!("closed a connection that has not authenticated"),
         }
     }
 
@@ -192,7 +192,7 @@ impl Handler {
         stream: S,
         socket: fn(&S) -> Option<&TcpStream>,
         tls: TlsAcceptor,
-        arrival: &Arrival,
+        pending: &PendingConnection,
     ) -> io::Result<()> {
         let Some(Ok(stream)) = timeout(&*self.clock, HANDSHAKE_TIMEOUT, tls.accept(stream)).await
         else {
@@ -215,7 +215,7 @@ impl Handler {
                     let page = self.page(&request, page, is_server).await;
                     return Ok(page.unwrap_or_else(|(status, text)| reply(status, text)));
                 }
-                let (wanted, permit) = match self.admit(&request, is_server, arrival) {
+                let (wanted, permit) = match self.admit(&request, is_server, pending) {
                     Ok(found) => found,
                     Err((status, text)) => return Ok::<_, Infallible>(reply(status, text)),
                 };
@@ -297,7 +297,7 @@ impl Handler {
         &self,
         request: &Request<Incoming>,
         is_server: bool,
-        arrival: &Arrival,
+        pending: &PendingConnection,
     ) -> Result<(PodRequest, StreamPermit), (StatusCode, String)> {
         if !is_server {
             let text = "only servers of this node's cluster have access";
@@ -311,7 +311,7 @@ impl Handler {
         let streams = if is_extension { &self.limits.extensions } else { &self.limits.users };
         let permit = streams.acquire(wanted.namespace());
         let permit = permit.map_err(|error| (StatusCode::TOO_MANY_REQUESTS, error.to_string()))?;
-        arrival.leave();
+        pending.leave();
         Ok((wanted, permit))
     }
 

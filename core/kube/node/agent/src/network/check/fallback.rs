@@ -31,7 +31,7 @@ impl Fallback {
         network: &NetworkManager,
         clock: &dyn Clock,
     ) {
-        peers.retain(|(peer, _)| network.backends.is_neighbour(&peer.standing.name));
+        peers.retain(|(peer, _)| network.backends.is_neighbour(&peer.rank.name));
         let gets_out =
             peers.iter().any(|(_, path)| matches!(path, Path::Open | Path::BlockedThere));
         let blocked = peers.iter().find(|(_, path)| *path == Path::BlockedBetween);
@@ -43,7 +43,7 @@ impl Fallback {
         // A firewall may hide the agent, too, and two sites may use the same private network.
         let has_lasted = peers.iter().any(|(peer, path)| {
             matches!(path, Path::BlockedBetween | Path::Silent)
-                && history.is_confirmed(&peer.standing.name, clock.now())
+                && history.is_confirmed(&peer.rank.name, clock.now())
         });
         if self.blocked_rounds >= THRESHOLD || (has_lasted && !gets_out) {
             tracing::info!("the network drops the packets of pods, sending them through tunnels");

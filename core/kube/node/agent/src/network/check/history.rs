@@ -7,7 +7,7 @@
 //! If nodes cannot reach each other and neither end is to blame, one side keeps getting pods: the
 //! larger one, or else the older node. So a node that joins never takes a working cluster down.
 
-use super::peers::{Path, Peer, Standing};
+use super::peers::{NodeRank, Path, Peer};
 use super::report::{Fault, Reason, Report};
 use quorate_seams::Monotonic;
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,7 +70,7 @@ impl History {
     pub(super) fn evaluate(
         &mut self,
         round: Round,
-        this: &Standing,
+        this: &NodeRank,
         now: Monotonic,
         is_leased: bool,
     ) -> Option<Report> {
@@ -78,7 +78,7 @@ impl History {
         let since = |before: Option<Monotonic>| before.filter(|_| is_leased).unwrap_or(now);
         self.servers_fail_since = servers.as_ref().map(|_| since(self.servers_fail_since));
         let failing = peers.iter().filter(|(_, path)| *path != Path::Open);
-        let failing = failing.map(|(peer, _)| &peer.standing.name);
+        let failing = failing.map(|(peer, _)| &peer.rank.name);
         self.suspects =
             failing.map(|name| (name.clone(), since(self.suspects.get(name).copied()))).collect();
         let local = local.or_else(|| blocked_here(&peers));
@@ -90,7 +90,7 @@ impl History {
         let has_lasted =
             |since: Option<&Monotonic>| since.is_some_and(|it| now - *it >= self.grace);
         let is_confirmed =
-            |peer: &Peer| this.is_isolated || self.is_confirmed(&peer.standing.name, now);
+            |peer: &Peer| this.is_isolated || self.is_confirmed(&peer.rank.name, now);
         let failed = peers.iter().filter(|(peer, path)| *path != Path::Open && is_confirmed(peer));
         let unreachable = failed.clone().next().map(|(peer, path)| explain(peer, *path));
         let gets_out =
@@ -117,9 +117,9 @@ fn blocked_here(peers: &[(Peer, Path)]) -> Option<Fault> {
 }
 
 /// Whether this node, which reaches none of these, is the one that gets no more pods.
-fn gives_way(this: &Standing, others: &[&Peer]) -> bool {
-    let is_older = |peer: &&Peer| peer.standing.seniority() < this.seniority();
-    let mut serving = others.iter().copied().filter(|peer| !peer.standing.is_isolated);
+fn gives_way(this: &NodeRank, others: &[&Peer]) -> bool {
+    let is_older = |peer: &&Peer| peer.rank.seniority() < this.seniority();
+    let mut serving = others.iter().copied().filter(|peer| !peer.rank.is_isolated);
     let machines: BTreeSet<_> = serving.clone().map(|peer| peer.machine.ip()).collect();
     match this.is_isolated {
         // If all nodes are isolated, the oldest gets pods again.
@@ -149,11 +149,7 @@ fn explain(peer: &Peer, path: Path) -> String {
             "its machine does not answer: check the network and the firewalls between the two"
         }
     };
-    format!(
-        "pods cannot reach those of node {} at {}: {why}",
-        peer.standing.name,
-        peer.machine.ip()
-    )
+    format!("pods cannot reach those of node {} at {}: {why}", peer.rank.name, peer.machine.ip())
 }
 
 #[cfg(test)]

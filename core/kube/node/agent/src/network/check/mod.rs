@@ -127,7 +127,7 @@ impl NetworkCheck {
             };
             let switch = object.metadata.annotations.get(SWITCH);
             self.state.lock().is_off = switch.is_some_and(|value| value == "off");
-            let this = peers::Standing::of(&object);
+            let this = peers::NodeRank::of(&object);
             let round = match self.connect(&mut pod).await {
                 Ok(Some(pod)) => {
                     let peers = self.sample(&nodes, &history);
@@ -173,7 +173,7 @@ impl NetworkCheck {
         let (kind, machine) = (self.node.identity().0, self.node.options.host_ip());
         let others = nodes.objects(&kind).filter_map(|node| Peer::of(&node));
         let others = others.filter(|peer| {
-            peer.machine.ip() != machine && peer.standing.name != self.node.options.node_name
+            peer.machine.ip() != machine && peer.rank.name != self.node.options.node_name
         });
         let mut state = self.state.lock();
         let (seed, repeats) = state.sample;

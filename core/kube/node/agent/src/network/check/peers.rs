@@ -16,7 +16,7 @@ const SAMPLE: usize = 3;
 
 /// What decides which of two nodes that cannot reach each other keeps getting pods.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Standing {
+pub(super) struct NodeRank {
     pub(super) name: String,
     pub(super) created: String,
     /// Whether it is unavailable because it reaches no other node.
@@ -26,7 +26,7 @@ pub(super) struct Standing {
 /// A ready node that takes part in the check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Peer {
-    pub(super) standing: Standing,
+    pub(super) rank: NodeRank,
     /// The address of its check.
     pub(super) pod: Ipv4Addr,
     pub(super) gateway: Ipv4Addr,
@@ -50,7 +50,7 @@ pub(super) enum Path {
     Silent,
 }
 
-impl Standing {
+impl NodeRank {
     pub(super) fn of(node: &Object) -> Self {
         let isolated = Reason::NodesUnreachable.as_str();
         Self {
@@ -76,11 +76,11 @@ impl Peer {
         let machine: IpAddr = machine.parse().ok()?;
         let port = port.and_then(|port| u16::try_from(port).ok()).unwrap_or(Ports::KUBELET);
         let holds = |type_| condition(node, type_).is_some_and(|it| it["status"] == "True");
-        let standing = Standing::of(node);
-        let is_up = holds("Ready") && (standing.is_isolated || !holds(CONDITION));
+        let rank = NodeRank::of(node);
+        let is_up = holds("Ready") && (rank.is_isolated || !holds(CONDITION));
         let is_routed = pods.contains(pod) && !machine.is_loopback() && machine != pods.host();
         (is_up && is_routed).then(|| Self {
-            standing,
+            rank,
             pod,
             gateway: pods.host(),
             machine: (machine, port).into(),
@@ -101,16 +101,16 @@ pub(super) fn sample(
     random: &dyn Random,
 ) -> Vec<Peer> {
     let (mut chosen, others): (Vec<_>, Vec<_>) =
-        all.into_iter().partition(|peer| is_suspect(&peer.standing.name));
+        all.into_iter().partition(|peer| is_suspect(&peer.rank.name));
     chosen.truncate(SAMPLE);
     let wanted = chosen.len() + SAMPLE;
     let (mut isolated, mut serving): (Vec<_>, Vec<_>) =
-        others.into_iter().partition(|peer| peer.standing.is_isolated);
+        others.into_iter().partition(|peer| peer.rank.is_isolated);
     while chosen.len() < wanted && !serving.is_empty() {
         let at = usize::try_from(random.below(serving.len() as u64)).unwrap_or_default();
         chosen.push(serving.swap_remove(at));
     }
-    isolated.sort_by(|one, other| one.standing.seniority().cmp(&other.standing.seniority()));
+    isolated.sort_by(|one, other| one.rank.seniority().cmp(&other.rank.seniority()));
     isolated.truncate(wanted - chosen.len());
     chosen.extend(isolated);
     chosen
@@ -144,7 +144,7 @@ mod tests {
     #[test]
     fn nodes_that_are_down_or_faulty_or_without_a_check_are_not_probed() {
         assert!(Peer::of(&node("a", "True", PASSED)).is_some());
-        assert!(Peer::of(&node("a", "True", ISOLATED)).unwrap().standing.is_isolated);
+        assert!(Peer::of(&node("a", "True", ISOLATED)).unwrap().rank.is_isolated);
         assert_eq!(Peer::of(&node("a", "Unknown", PASSED)), None);
         assert_eq!(Peer::of(&node("a", "True", ("True", "ForwardingBlocked"))), None);
         let mut unchecked = node("a", "True", PASSED);
@@ -160,7 +160,7 @@ mod tests {
         };
         let all = (0..5000).rev().map(peer).collect();
         let chosen = sample(all, |name| name == "0777", &SeededRandom::new(1));
-        let names: Vec<&str> = chosen.iter().map(|peer| &*peer.standing.name).collect();
+        let names: Vec<&str> = chosen.iter().map(|peer| &*peer.rank.name).collect();
         assert_eq!(names, ["0777", "4000", "0000", "0001"]);
     }
 }

@@ -20,7 +20,7 @@ use crate::context::options::MemoryPressure;
 use crate::context::pod_manager::{PodManager, Runs};
 use crate::node::node_status::{NodeStatusManager, Pressure};
 use crate::node::usage::task_usage;
-use crate::volumes::remains::{self, Logs};
+use crate::volumes::pod_cleanup::{self, Logs};
 use quorate_executor::{SharedExecutor, Usage, disk_usage, inode_usage};
 use quorate_seams::{Monotonic, spawn_blocking, timeout};
 use quorate_supervisor::machine::Eviction;
@@ -165,7 +165,7 @@ impl EvictionManager {
         let Some(shortage) = shortage else { return };
         let dirs: Vec<_> = self.pods.ended().iter().map(|pod| self.node.pod_dir(pod)).collect();
         let measured = spawn_blocking(move || {
-            let freed = dirs.into_iter().filter(|dir| remains::is_freed(dir));
+            let freed = dirs.into_iter().filter(|dir| pod_cleanup::is_freed(dir));
             freed
                 .filter_map(|dir| Some((pod_logs::measure(&dir, measure).ok()?, dir)))
                 .collect::<BinaryHeap<_>>()
@@ -174,7 +174,7 @@ impl EvictionManager {
         let mut left: u64 = pods.iter().map(|(used, _)| used).sum();
         while let Some((used, dir)) = pods.pop().filter(|_| left >= shortage.threshold / 10) {
             tracing::info!(dir = %dir.display(), "the disk is nearly full, removing the files of an ended pod");
-            remains::remove(dir, Logs::Remove).await;
+            pod_cleanup::remove(dir, Logs::Remove).await;
             left -= used;
         }
     }
