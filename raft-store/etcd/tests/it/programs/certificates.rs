@@ -72,7 +72,7 @@ impl Server {
 
 fn client(chain: &Chain) -> Arc<ClientConfig> {
     let key = PrivatePkcs8KeyDer::from(chain.key.clone()).into();
-    let key = provider().key_provider.load_private_key(key).unwrap();
+    let key = provider().unwrap().key_provider.load_private_key(key).unwrap();
     let shown = CertifiedKey::new(chain.shown.iter().cloned().map(Into::into).collect(), key);
     let builder = client_builder().unwrap().dangerous();
     let builder = builder.with_custom_certificate_verifier(Arc::new(AnyServer::default()));
