@@ -47,7 +47,7 @@ impl Writers {
             let process =
                 cluster.spawn(host, network.command(host).arg(std::env::current_exe()?))?;
             process.read_events(move |role| {
-                all.lock()[host].push(Acknowledgement { at: Instant::now(), role })
+                all.lock()[host].push(Acknowledgement { at: Instant::now(), role });
             });
         }
         Ok(Self { cluster, network, acknowledgements })
