@@ -122,7 +122,7 @@ async fn run(
         Action::Backup { file } => session.backup(&file).await?,
         Action::Versions { change } => session.versions(change).await?,
         Action::ResetTime { machine, confirmation } => {
-            session.reset_time(machine, confirmation).await?
+            session.reset_time(machine, confirmation).await?;
         }
         Action::Tables => session.tables().await?,
         Action::Rows(action) => session.rows(action).await?,

@@ -75,10 +75,15 @@ pub(super) async fn back_up_stopped(
 fn private_sockets(
     settings: &MemberSettings,
 ) -> Result<PeerSockets, Box<dyn std::error::Error + Send + Sync>> {
+    let listen = vec!["https://127.0.0.1:0".parse()?];
+    if settings.platform.is_some() {
+        // A simulation opens no socket, and so needs no TLS provider.
+        return Ok(PeerSockets::new(listen, None, None));
+    }
     let authority = PeerAuthority::generate()?;
     let expires = WallTime(settings.seams.clock.wall().0 + REPLAY_TIMEOUT);
     let (server, client) = authority.issue(&authority.certificate, expires)?;
-    Ok(PeerSockets::new(vec!["https://127.0.0.1:0".parse()?], Some(server), Some(client)))
+    Ok(PeerSockets::new(listen, Some(server), Some(client)))
 }
 
 fn copy_dir(from: &Path, to: &Path) -> std::io::Result<()> {
