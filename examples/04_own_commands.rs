@@ -1,4 +1,4 @@
-//! Custom commands: the application defines them, and the replicated log applies them atomically.
+//! Custom commands: the application defines them, the leader runs them, and the log replicates their effects.
 //!
 //! Shows: a state machine that moves money between accounts; its effects are ordinary keys, so reads, watches, hashes
 //! and backups cover them; a request that is sent twice is applied once.
@@ -31,7 +31,7 @@ impl Machine for Bank {
         "bank"
     }
 
-    // Pure: it sees the state and the command, nothing else, and every member computes the same.
+    // Runs on the leader, while nothing else changes the state. Only the operations are replicated.
     fn apply(
         &self,
         state: &MachineView<'_>,

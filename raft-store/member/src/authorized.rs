@@ -95,13 +95,7 @@ impl Authorized {
         let command = command.map_err(|error| Error::unavailable(error.to_string()))?;
         let command = version::check(command, || Ok(self.core.inner.state()?.version()))?;
         self.core.inner.check_bytes(command.len())?;
-        match self
-            .core
-            .inner
-            .consensus
-            .propose_as(command, quorate_raft::unstable::Flow::SYSTEM)
-            .await?
-        {
+        match self.core.inner.consensus.propose_as(command, quorate_raft::Flow::SYSTEM).await? {
             Reply::Auth { revision, .. } => Ok(revision),
             other => Err(unexpected(&other)),
         }

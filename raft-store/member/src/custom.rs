@@ -5,6 +5,7 @@ use crate::space::{WhenFull, Writer};
 use crate::store::unexpected;
 use bytes::Bytes;
 use quorate_mvcc::{Command, LeaderCommand, Reply};
+use quorate_seams::bug;
 use quorate_store::Error;
 use quorate_types::Revision;
 
@@ -19,8 +20,8 @@ pub struct Executed {
 
 impl MemberStore {
     /// Runs a command of the application's [`quorate_mvcc::Machine`] registered under `machine`:
-    /// atomically, exactly once, in log order. It runs on every member, or only on the leader if the
-    /// machine is a [`quorate_mvcc::LeaderMachine`].
+    /// atomically, in log order, and with effect at most once. It runs on the leader, and only its
+    /// effects are replicated.
     ///
     /// # Errors
     /// [`Error::Refused`] if the machine refuses or panics, the error of the transaction that it
@@ -33,33 +34,52 @@ impl MemberStore {
     ) -> Result<Executed, Error> {
         let body: Bytes = command.into();
         self.inner.check_bytes(body.len())?;
-        // A member that cannot run a committed command stops, so an unknown command never enters
-        // the log.
-        let on_leader = self.inner.state()?.runs_on_leader(machine);
-        if !on_leader && !self.inner.state()?.has_machine(machine) {
+        if !self.inner.state()?.has_machine(machine) {
             let reason = format!("unknown machine {machine:?}: register it with every member");
             return Err(Error::Invalid { reason });
         }
         let space = self.inner.check_space(None, Writer::Anybody).await;
-        let reply = if on_leader {
-            let command = match space {
-                Ok(()) => LeaderCommand::encode(machine, &body),
-                // The command may be one that makes room, which only its writes can tell.
-                Err(Error::NoSpace) if self.inner.quota.when_full == WhenFull::Recover => {
-                    LeaderCommand::encode_when_full(machine, &body)
-                }
-                Err(error) => return Err(error),
-            };
-            let proposed = self.inner.consensus.propose_as(command, self.flow);
-            self.inner.counted(&self.inner.counters.writes, proposed).await?
-        } else {
-            space?;
-            let command = Command::Custom { machine: machine.to_owned(), body };
-            self.inner.propose_from(&command, self.flow.origin).await?
+        let command = match &space {
+            Ok(()) => LeaderCommand::encode(machine, &body),
+            // The command may be one that makes room, which only its writes can tell.
+            Err(Error::NoSpace) if self.inner.quota.when_full == WhenFull::Recover => {
+                LeaderCommand::encode_when_full(machine, &body)
+            }
+            Err(error) => return Err(error.clone()),
         };
+        let on_leader = async {
+            if bug("mvcc-replays-commands-with-new-code") {
+                return Box::pin(self.log_command(machine, body)).await;
+            }
+            match self.inner.consensus.propose_as(command, self.flow).await {
+                Err(error) if self.must_be_logged(machine, &error) => {
+                    space?;
+                    // Boxed, so that the future of other commands stays small.
+                    Box::pin(self.log_command(machine, body)).await
+                }
+                outcome => outcome,
+            }
+        };
+        let reply = self.inner.counted(&self.inner.counters.writes, on_leader).await?;
         match reply {
             Reply::Custom { revision, answer } => Ok(Executed { revision, answer }),
             other => Err(unexpected(&other)),
         }
+    }
+
+    /// Whether this is how a leader of release 0.5 refuses the command of a raw machine, which that
+    /// release cannot run on the leader alone.
+    fn must_be_logged(&self, machine: &str, error: &Error) -> bool {
+        matches!(error, Error::Unavailable { .. })
+            && *error
+                == Error::unavailable(format!("the leader does not have the machine {machine:?}"))
+            && self.inner.state().is_ok_and(|state| state.machines().is_raw(machine))
+    }
+
+    /// Proposes the command itself, which every member then runs.
+    async fn log_command(&self, machine: &str, body: Bytes) -> Result<Reply, Error> {
+        let command = Command::Custom { machine: machine.to_owned(), body }.encode();
+        let command = command.map_err(|error| Error::Invalid { reason: error.to_string() })?;
+        self.inner.consensus.propose_as(command, self.flow).await
     }
 }

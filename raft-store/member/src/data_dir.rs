@@ -19,11 +19,11 @@ use std::path::{Path, PathBuf};
 
 const FORMAT: &str = "quorate-member 1";
 /// The line in `identity` of a member that was added to an existing cluster or restored from a
-/// backup. Earlier releases ignore it.
+/// backup.
 const FORMS_NO_CLUSTER: &str = "forms no cluster";
-/// The line in `identity` of a member that has had a log. Earlier releases ignore it.
+/// The line in `identity` of a member that has had a log.
 const LOG_CREATED: &str = "log created";
-/// The line in `identity` from a restore until the first start. Earlier releases ignore it.
+/// The line in `identity` from a restore until the first start.
 const NOT_STARTED: &str = "not started";
 
 /// A data directory that this process owns until the value is dropped.

@@ -4,7 +4,7 @@ use crate::member_store::MemberStore;
 use crate::reserve::ESSENTIAL_PREFIXES;
 use quorate_metrics::{Page, Type};
 use quorate_mvcc::Command;
-use quorate_raft::unstable::{Flow, FlowOrigin, Load};
+use quorate_raft::{Flow, FlowOrigin, Load};
 use quorate_store::{KeyRange, Op, Txn};
 use std::sync::Arc;
 

@@ -22,7 +22,7 @@ impl MemberStore {
     }
 }
 
-/// Runs for the life of a member. Entries that run the application's code are flushed after a single
+/// Runs for the life of a member. Entries that run the application's code on every member are flushed after a single
 /// period without another one, because the next release may not be able to replay them.
 pub(crate) async fn run(state: Weak<Mvcc>, consensus: Consensus, clock: SharedClock) {
     let mut any = LastEntry::default();

@@ -36,9 +36,6 @@ const CHECKPOINT_BATCH: usize = 1000;
 /// Longest time between two looks at leadership and deadlines.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The cluster version from which a leader can be asked to add its applied index to a reply.
-pub(crate) const TELLS_APPLIED: u8 = 5;
-
 /// The leases of one member; active only while it leads.
 #[derive(Debug)]
 pub(crate) struct Leases {

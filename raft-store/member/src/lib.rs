@@ -54,7 +54,6 @@ mod idle_flush;
 mod integrity;
 mod leader_contact;
 mod leases;
-mod legacy;
 #[cfg(feature = "node")]
 mod log_repair;
 mod log_scrub;
@@ -117,8 +116,6 @@ pub use error::Error;
 #[cfg(feature = "node")]
 pub use force_new_cluster::force_new_cluster;
 pub use integrity::Integrity;
-#[allow(deprecated, reason = "the released names stay")]
-pub use legacy::Core;
 #[cfg(feature = "node")]
 pub use measured::Durations;
 #[cfg(feature = "node")]

@@ -171,7 +171,7 @@ impl Member {
         // The directory is bound first, so that a start that fails unlocks it last.
         let Opened { dir, log, times } = ready.1;
         let state = ready.0;
-        if !state.machines().is_empty() {
+        if state.machines().names().next().is_some() {
             state.guard_replay(open_digests(options, &seams, &log).await?);
         }
         let measured = Arc::new(MeasuredTransport { transport, clock, times });

@@ -20,9 +20,8 @@ use crate::watching::Watches;
 use crate::{idle_flush, sweep};
 use quorate_auth::SimpleTokens;
 use quorate_log::RaftLog;
-use quorate_mvcc::{AuthGate, HashKv, History, Mvcc, ReadBudget};
-use quorate_raft::unstable::Flow;
-use quorate_raft::{Consensus, Follower, Inbound, Options, Parts};
+use quorate_mvcc::{AuthGate, HashKv, History, Mvcc, OLDEST_VERSION, ReadBudget};
+use quorate_raft::{Consensus, Flow, Follower, Inbound, Options, Parts};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, TaskSet, spawn_blocking, timeout};
 use quorate_store::{Error, Status, Store, Unavailability};
@@ -253,8 +252,15 @@ impl MemberStore {
     /// The time limit passed, or the member has stopped.
     pub async fn wait_ready(&self, limit: Duration) -> Result<Status, Error> {
         let clock = &*self.inner.seams.clock;
-        let ready = timeout(clock, limit, self.inner.consensus.read_barrier()).await;
-        ready.unwrap_or(Err(Error::Timeout))?;
+        let ready = async {
+            self.inner.consensus.read_barrier().await?;
+            // So that a new cluster has its version by the time that its leader is ready.
+            if self.cluster_version() < OLDEST_VERSION {
+                self.update_cluster_version().await;
+            }
+            Ok(())
+        };
+        timeout(clock, limit, ready).await.unwrap_or(Err(Error::Timeout))?;
         Ok(self.status())
     }
 

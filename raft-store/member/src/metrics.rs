@@ -6,8 +6,7 @@
 use crate::flows::write_load;
 use crate::member_store::{Inner, MemberStore};
 use quorate_metrics::{Buckets, Page, Type};
-use quorate_raft::unstable::{Load, Vitals};
-use quorate_raft::{Follower, SnapshotTraffic};
+use quorate_raft::{Follower, Load, SnapshotTraffic, Vitals};
 use quorate_seams::spawn_blocking;
 use quorate_store::{Certainty, Error, Status, Store};
 use quorate_types::{LogIndex, MemberId};
@@ -107,8 +106,6 @@ pub struct Metrics {
     pub followers: Vec<Follower>,
     /// The newest format version that all members can read.
     pub cluster_version: u8,
-    /// Log entries whose commands had another result on this member than the one that counted.
-    pub divergences: u64,
     vitals: Vitals,
     load: Load,
 }
@@ -209,7 +206,6 @@ impl MemberStore {
             reads: inner.counters.reads.so_far(),
             followers: inner.consensus.followers(),
             cluster_version: self.cluster_version(),
-            divergences: inner.consensus.divergences(),
             vitals: inner.consensus.vitals(),
             load: inner.consensus.load(),
         })
@@ -264,7 +260,6 @@ impl Metrics {
             ("snapshots_received_total", Type::Counter, snapshots.received),
             ("snapshot_received_bytes_total", Type::Counter, snapshots.received_bytes),
             ("snapshot_reused_bytes_total", Type::Counter, snapshots.reused_bytes),
-            ("divergences_total", Type::Counter, self.divergences),
             ("state_bytes", Type::Gauge, self.state_bytes),
             ("quota_bytes", Type::Gauge, self.quota_bytes),
             ("alarms", Type::Gauge, self.alarms as u64),

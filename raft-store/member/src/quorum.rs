@@ -3,10 +3,9 @@
 
 use crate::member_store::MemberStore;
 use bytes::Bytes;
-use quorate_raft::unstable::ADVISE_AFTER;
-use quorate_raft::{ClusterMember, Method, Role};
+use quorate_raft::{ADVISE_AFTER, ClusterMember, Method, Role};
 use quorate_seams::timeout;
-use quorate_store::{Error, Store};
+use quorate_store::{Error, Store, Unavailability};
 use quorate_types::MemberId;
 
 impl MemberStore {
@@ -58,7 +57,11 @@ impl MemberStore {
             other => other.to_string(),
         };
         let reason = format!("{cause}: {}", self.describe_lack_of_leader());
-        Error::Unavailable { reason, certainty: error.certainty() }
+        Error::Unavailable {
+            kind: Unavailability::of(&error),
+            reason,
+            certainty: error.certainty(),
+        }
     }
 
     fn describe_lack_of_leader(&self) -> String {

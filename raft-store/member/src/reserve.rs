@@ -3,7 +3,7 @@
 use crate::member_store::MemberStore;
 use crate::space::Writer;
 use quorate_macros::async_impl;
-use quorate_raft::unstable::FlowOrigin;
+use quorate_raft::FlowOrigin;
 use quorate_store::{Error, Op, SharedStore, Store, Txn, TxnResponse};
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! The [`Store`] contract, implemented by any member.
 
 use crate::flows::is_system;
-use crate::leases::{TELLS_APPLIED, decode_reply, encode_request};
+use crate::leases::{decode_reply, encode_request};
 use crate::member_store::{Inner, MemberStore};
 use crate::read_txn::consistency;
 use crate::reads::is_single;
@@ -11,8 +11,7 @@ use crate::version;
 use futures::future::BoxFuture;
 use quorate_macros::async_impl;
 use quorate_mvcc::{Command, Mvcc, Reply};
-use quorate_raft::Method;
-use quorate_raft::unstable::{Flow, FlowOrigin};
+use quorate_raft::{Flow, FlowOrigin, Method};
 use quorate_store::join::{JoinRequest, JoinResponse, in_steps};
 use quorate_store::{
     Consistency, Error, LeaseGranted, LeaseTimeToLive, RangeRequest, RangeResponse, Status, Store,
@@ -144,7 +143,7 @@ impl Inner {
 
     async fn ask_leader_of_leases(&self, method: Method, id: LeaseId) -> Result<Duration, Error> {
         let reads = method == Method::LeaseTimeToLive;
-        let body = encode_request(id, reads && self.state()?.version() >= TELLS_APPLIED);
+        let body = encode_request(id, reads);
         let asked = body.clone();
         let here =
             || -> BoxFuture<'_, _> { Box::pin(self.leases.serve(&self.consensus, method, &asked)) };
@@ -197,7 +196,7 @@ impl Store for MemberStore {
             self.inner.consensus.read_barrier_under_lease().await?;
             request.range.consistency = Consistency::Serializable;
         }
-        in_steps(self, request, 1).await
+        in_steps(self, request).await
     }
 
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {

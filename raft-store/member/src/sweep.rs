@@ -1,5 +1,5 @@
 //! Background compaction: removes compacted revisions in small steps between writes, and
-//! defragments the state once enough space can be freed, or the copies for earlier releases.
+//! defragments the state once enough space can be freed, or what a migration has left.
 //!
 //! Invariants: an apply waits for at most one step; compaction also completes on an idle member.
 
@@ -28,17 +28,17 @@ pub(crate) async fn drive(state: Weak<Mvcc>, clock: SharedClock, maintenance: St
         let Some(held) = state.upgrade() else { return };
         let (swept, compacted) = (maintenance.sweep(&held, STEP).await, held.compacted());
         // A failure comes up again in `free`.
-        let is_legacy = held.has_legacy_files().unwrap_or(true);
+        let has_obsolete = held.has_obsolete_files().unwrap_or(true);
         drop(held);
-        let settles = !is_legacy && compacted == at_first && clock.now() - begun < STARTUP_DELAY;
+        let settles = !has_obsolete && compacted == at_first && clock.now() - begun < STARTUP_DELAY;
         let done = match swept {
             Ok(true) => {
                 clock.sleep(STEP_INTERVAL).await;
                 continue;
             }
-            Ok(false) if settles || freed_at == Some((compacted, is_legacy)) => Ok(()),
+            Ok(false) if settles || freed_at == Some((compacted, has_obsolete)) => Ok(()),
             Ok(false) => {
-                freed_at = Some((compacted, is_legacy));
+                freed_at = Some((compacted, has_obsolete));
                 free(&state, &maintenance).await
             }
             Err(error) => Err(error),
@@ -54,7 +54,7 @@ pub(crate) async fn drive(state: Weak<Mvcc>, clock: SharedClock, maintenance: St
 
 async fn free(state: &Weak<Mvcc>, maintenance: &StateMaintenance) -> Result<(), Error> {
     let Some(state) = state.upgrade() else { return Ok(()) };
-    if !state.has_legacy_files()? && !state.is_fragmented()? {
+    if !state.has_obsolete_files()? && !state.is_fragmented()? {
         return Ok(());
     }
     let before = state.size()?;

@@ -1,12 +1,13 @@
 //! The cluster version, see [`quorate_mvcc::Mvcc::version`]: raised by the leader, and checked
 //! before anything is written that only newer members can read.
 //!
-//! Invariant: it rises only when all members, including learners, respond and support the new
-//! version.
+//! Invariant: it rises above [`OLDEST_VERSION`] only when all members, including learners, respond
+//! and support the new version. Members that do not support the oldest version are refused, so a
+//! leader commits that one without asking.
 
 use crate::member_store::MemberStore;
 use bytes::Bytes;
-use quorate_mvcc::{FIRST_RELEASE, Mvcc, begin_version, supported_version};
+use quorate_mvcc::{Mvcc, OLDEST_VERSION, begin_version, supported_version};
 use quorate_raft::{Attempt, Consensus};
 use quorate_seams::SharedClock;
 use quorate_store::Error;
@@ -36,17 +37,18 @@ impl MemberStore {
 
 /// Raises the cluster's version if all members support a newer one. Returns whether it did.
 async fn raise(consensus: &Consensus, version: u8) -> bool {
-    let Some(common) = consensus.common_version().await.filter(|common| *common > version) else {
-        return false;
+    let common = if version < OLDEST_VERSION {
+        Some(OLDEST_VERSION)
+    } else {
+        consensus.common_version().await
     };
+    let Some(common) = common.filter(|common| *common > version) else { return false };
     // This waits for the replay of the log. If that fails, the earlier release must still start.
     let Some(term) = consensus.confirm_leadership().await else { return false };
     let begun = consensus.propose_in_term(begin_version(common), term).await;
     let is_raised = matches!(begun, Attempt::Done(Ok(_)));
     if is_raised {
-        tracing::info!(
-            "the cluster version is now {common}: members of older releases are refused"
-        );
+        tracing::info!("the cluster version is now {common}");
     }
     is_raised
 }
@@ -57,7 +59,7 @@ pub(crate) fn check(
     cluster: impl FnOnce() -> Result<u8, Error>,
 ) -> Result<Bytes, Error> {
     let needed = command.first().copied().unwrap_or_default();
-    if needed > FIRST_RELEASE {
+    if needed > OLDEST_VERSION {
         let version = cluster()?;
         if needed > version {
             return Err(Error::unavailable(format!(
@@ -109,12 +111,12 @@ mod tests {
     #[test]
     fn new_commands_wait_for_the_cluster_version() {
         let command = |version| Bytes::from(vec![version, 1, 2]);
-        let never = || -> Result<u8, Error> { panic!("every release reads it") };
-        for version in 1..=FIRST_RELEASE {
+        let never = || -> Result<u8, Error> { panic!("every member reads it") };
+        for version in 1..=OLDEST_VERSION {
             assert_eq!(check(command(version), never), Ok(command(version)));
         }
-        let refused = check(command(5), || Ok(4)).unwrap_err();
-        assert!(refused.is_transient() && refused.to_string().contains("version 5"), "{refused}");
-        assert_eq!(check(command(5), || Ok(5)), Ok(command(5)));
+        let refused = check(command(7), || Ok(6)).unwrap_err();
+        assert!(refused.is_transient() && refused.to_string().contains("version 7"), "{refused}");
+        assert_eq!(check(command(7), || Ok(7)), Ok(command(7)));
     }
 }

@@ -27,7 +27,7 @@ pub enum AlarmKind {
     /// in any branch and new leases are refused with [`Error::NoSpace`].
     NoSpace,
     /// A member's data differs from that of the others. While it is raised, nothing changes keys or
-    /// leases or compacts: that is refused with [`Error::Unavailable`]. Needs cluster version 6.
+    /// leases or compacts: that is refused with [`Error::Unavailable`].
     Corrupt,
 }
 
@@ -77,7 +77,8 @@ pub enum Command {
         /// The alarm.
         alarm: Alarm,
     },
-    /// A command defined by the application, for one of its [`crate::Machine`]s.
+    /// A command for a [`crate::Machine`] that every member runs, as release 0.5 logs it. New
+    /// commands are [`crate::LeaderCommand`]s.
     Custom {
         /// The machine's name.
         machine: String,

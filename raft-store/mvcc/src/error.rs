@@ -2,7 +2,7 @@
 //!
 //! A refused command is not such an error, but an [`crate::Outcome`].
 
-use crate::version::{FIRST, supported_version};
+use crate::version::{FIRST, OLDEST_VERSION, supported_version};
 use quorate_types::{ClusterId, LeaseId, LogIndex};
 use std::path::PathBuf;
 use thiserror::Error;
@@ -38,6 +38,15 @@ pub enum Error {
         found: String,
         /// What was expected.
         expected: String,
+    },
+    /// The environment limits the cluster to a version that this release does not support.
+    #[error(
+        "QUORATE_CLUSTER_VERSION is {value:?}, but this release needs cluster version \
+         {OLDEST_VERSION} or later: unset the variable, or set it to {OLDEST_VERSION}"
+    )]
+    VersionLimit {
+        /// The value of the variable.
+        value: String,
     },
     /// The state belongs to another cluster.
     #[error("state belongs to cluster {:x}, not to {:x}: use another data directory", found.0, expected.0)]
@@ -100,7 +109,7 @@ pub enum Error {
     /// The state differs from that of the other members.
     #[error(
         "state differs from that of the other members: {reason}; start the member again, and it \
-         takes theirs. The usual cause is a state machine that is not deterministic"
+         takes theirs"
     )]
     Diverged {
         /// How that was found.

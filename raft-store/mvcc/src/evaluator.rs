@@ -2,20 +2,23 @@
 //!
 //! Invariant: the safety of writes does not rest on anything here. Effects that were computed on a
 //! state that never came about are not applied, see [`crate::write_id`], and their answers are never
-//! returned. For batches without writes, which need no entry, see [`read_only`].
+//! returned. For batches without writes, which need no entry, see [`read_only`]. Other machines
+//! take the way of [`raw`].
 
+mod raw;
 mod read_only;
 
 use crate::codec::{EffectsMessage, ReadMessage, WriteMessage};
 use crate::gaps::Gaps;
 use crate::leader_machine::Writes;
 use crate::machine::refused;
+use crate::version::EFFECTS;
 use crate::write_id::WriteId;
 use crate::{Evaluation, LeaderCommand, LeaderView, Machines, Mvcc, Outcome, Reply};
 use bytes::Bytes;
 use quorate_metrics::guard::Call;
 use quorate_seams::bug;
-use quorate_store::{Error as Refusal, Txn};
+use quorate_store::{Error as Refusal, Txn, TxnResponse};
 use quorate_types::Revision;
 use quorate_types::limits::{MAX_REQUEST_BYTES, MAX_TXN_OPS};
 use read_only::{Chain, ReadOnly};
@@ -131,7 +134,8 @@ impl Evaluator {
         }
         self.chain.add(base, batch.id);
         batch.entry = effects.to_entry();
-        if batch.writes.is_empty() {
+        // Below that version the state has no id to validate against. The entry raises the version.
+        if batch.writes.is_empty() && now.meta.version >= EFFECTS {
             let seen = Revision(revision);
             batch.read_only = Some(ReadOnly::new(self.last, &self.chain, effects.reads, seen));
         }
@@ -147,16 +151,26 @@ fn run(
     command: Option<LeaderCommand<'_>>,
 ) -> Result<Evaluation, Refusal> {
     let Some(LeaderCommand { machine: name, body, .. }) = command else {
-        return Err(Refusal::Invalid { reason: "it is no command for a machine".to_owned() });
+        return Err(foreign_command());
     };
     let Some(machine) = machines.get(name).and_then(|machine| machine.on_leader()) else {
-        return Err(Refusal::unavailable(format!("the leader does not have the machine {name:?}")));
+        return Err(not_registered(name));
     };
     let evaluated = Call::new("state machine", name, "apply").run(|| machine.evaluate(&view, body));
     if let Some(failure) = view.failure.into_inner() {
         return Err(failure);
     }
     evaluated.map_err(|panic| refused(name, format!("it panicked: {}", panic.message())))?
+}
+
+fn foreign_command() -> Refusal {
+    Refusal::Invalid { reason: "it is no command for a machine".to_owned() }
+}
+
+/// The text must differ from the one by which a leader of release 0.5 asks for a raw machine's
+/// command to be logged.
+fn not_registered(machine: &str) -> Refusal {
+    Refusal::unavailable(format!("the machine {machine:?} is not registered on the leader"))
 }
 
 impl Evaluation {
@@ -204,7 +218,7 @@ impl EvaluatedBatch {
     /// commands, the remaining ones had no effect and have to run again.
     pub fn outcomes(&self, applied: Vec<Outcome>) -> impl Iterator<Item = Outcome> {
         applied.into_iter().zip(&self.answers).map(|(applied, answer)| match applied? {
-            Reply::Custom { revision, .. } => {
+            Reply::Custom { revision, .. } | Reply::Txn(TxnResponse { revision, .. }) => {
                 Ok(Reply::Custom { revision, answer: answer.clone()? })
             }
             other => Ok(other),

@@ -1,4 +1,4 @@
-//! Machines whose commands run only on the leader, and the state that they see there.
+//! Machines whose commands run beside other writes, and the state that they see on the leader.
 
 #[cfg(test)]
 mod tests;
@@ -20,8 +20,8 @@ use std::ops::Range;
 /// New values by key; `None` deletes.
 pub(crate) type Writes = BTreeMap<Bytes, Option<Bytes>>;
 
-/// A [`crate::Machine`] whose commands run on the leader, before they are proposed. Only their writes
-/// enter the log, so it need not be deterministic, and a new release of it cannot change history.
+/// A [`crate::Machine`] that keeps to keys of its own, see [`LeaderView`]. In return, its commands run
+/// on top of the effects that are still in flight, and no other write waits for them.
 pub trait LeaderMachine {
     /// Decides the effects of a command. If the state has changed by the time that they are
     /// committed, they are discarded with the answer, and the command runs again.

@@ -16,7 +16,8 @@
 //! | `layout`, `codec` | encode what is stored, and what is sent |
 //! | `db`, `overlay`, `index` | store the history, and find keys in it |
 //! | `read`, `page`, `hash`, `auth` | read ranges, checksums, users and roles |
-//! | `gaps`, `leader_machine`, `machine`, `digest`, `digest_log`, `options` | the application's commands, and options |
+//! | `gaps`, `leader_machine`, `machine`, `options` | the application's commands, and options |
+//! | `replay` | guards the entries that have a command instead of its effects |
 //! | `apply` | turns entries into one batch of writes |
 //! | `cache`, `published` | what readers see |
 //! | `watch` | delivers events |
@@ -72,8 +73,6 @@ mod cache;
 mod codec;
 mod command;
 pub mod db;
-mod digest;
-mod digest_log;
 mod error;
 mod evaluator;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -86,7 +85,6 @@ mod layout;
 mod leader_machine;
 pub mod lease;
 mod lease_changes;
-mod legacy;
 mod loss;
 mod machine;
 mod mvcc;
@@ -96,6 +94,7 @@ mod overlay;
 mod page;
 mod published;
 mod read;
+mod replay;
 mod space;
 mod version;
 mod watch;
@@ -109,8 +108,6 @@ pub use command::{Alarm, AlarmKind, Applied, ApplyEntry, Command, EntryKind, Out
 #[cfg(feature = "rocks")]
 pub use db::{Inspection, RocksDb, RocksOptions};
 pub use db::{MemoryDb, ScrubPosition, StateDb};
-pub use digest::Digest;
-pub use digest_log::DigestLog;
 pub use error::{CodecError, Error, LoadError};
 pub use evaluator::{EvaluatedBatch, Evaluator};
 pub use hash::HashKv;
@@ -118,12 +115,11 @@ pub use history::{History, Loaded, Loader};
 pub use leader_machine::{Evaluation, LeaderMachine, LeaderView};
 pub use lease::StoredLease;
 pub use lease_changes::{LeaseChange, LeaseChanges, LeaseUpdate};
-#[allow(deprecated, reason = "the released names stay")]
-pub use legacy::names::{Told, spoken_version};
 pub use loss::Loss;
 pub use machine::{Machine, MachineEffects, MachineError, MachineView, Machines};
 pub use mvcc::{Announcement, Mvcc, Prepared};
 pub use operations::Operations;
 pub use options::Options;
-pub use version::{FIRST_RELEASE, supported_version};
+pub use replay::DigestLog;
+pub use version::{OLDEST_VERSION, supported_version};
 pub use watch::{WatchItem, WatchSet};

@@ -15,16 +15,15 @@ use std::sync::Arc;
 /// Handles commands defined by the application, which are applied atomically to the key space.
 ///
 /// An application that needs more than compare-and-write (counters, queues, allocators) implements
-/// this trait and registers the machine with every member of the cluster. Its commands go through
-/// the log like any others. When a command is applied, the machine reads the state and returns the
-/// operations to run. The effects are ordinary keys, so transactions, watches, snapshots, hashes
-/// and compaction cover them, and nothing else has to be replicated.
+/// this trait and registers the machine with every member of the cluster. A command runs on the
+/// leader, where the machine reads the state and returns the operations to run. Only these
+/// operations enter the log, so members cannot come to differ through a command. The effects are
+/// ordinary keys, so transactions, watches, snapshots, hashes and compaction cover them.
 ///
-/// Invariants: the result of a machine depends only on its arguments. It uses no clock, no
-/// randomness and no memory of its own, and every member runs the same code. The returned
-/// operations run as one transaction; if the store refuses that, the command is refused and has no
-/// effect. So is a command that makes the machine panic, unless the program is built with
-/// `panic = "abort"`.
+/// Invariants: nothing changes the state between the machine's reads and its operations, so all
+/// other writes wait while it runs. The operations run as one transaction; if the store refuses
+/// that, the command is refused and has no effect. So is a command that makes the machine panic,
+/// unless the program is built with `panic = "abort"`.
 ///
 /// The crate `quorate-machine` adds types, versions and a test kit to this trait.
 ///
@@ -56,27 +55,31 @@ pub trait Machine: Send + Sync + fmt::Debug + 'static {
     /// The name of the machine: a single line, the same on every member, unique in the cluster.
     fn name(&self) -> &str;
 
-    /// Decides the effects of a command. Called once per committed command on every member, in log
-    /// order and on equal states; and again when the log is replayed after a crash. A member does not
-    /// start if its replay has other effects than the first run.
+    /// Decides the effects of a command, on the leader. If the effects cannot be committed, as after an
+    /// election, the command may run again. So this must change nothing by itself.
+    ///
+    /// Release 0.5 logs the command instead of its effects. Every member calls this for such an
+    /// entry, and again when it replays its log, and all must reach the same result. So keep this
+    /// deterministic until no member runs 0.5. A member does not start if its replay has other
+    /// effects than the first run.
     ///
     /// # Errors
     /// [`MachineError::Refused`] for a command that is to have no effect; [`MachineError::State`]
-    /// comes from the view and stops the member.
+    /// comes from the view.
     fn apply(
         &self,
         state: &MachineView<'_>,
         command: Bytes,
     ) -> Result<MachineEffects, MachineError>;
 
-    /// What the log calls a command whose effects differ between members; by default only the
+    /// What an error calls a logged command whose replay has other effects; by default only the
     /// machine is named. Leave out data that may be secret.
     fn command_name(&self, _command: &[u8]) -> Option<String> {
         None
     }
 
-    /// The form of this machine that runs only on the leader, if it has one. [`Machine::apply`] then
-    /// gets only the commands from before cluster version 6.
+    /// The form of this machine that lets other writes go on while it runs, if it has one.
+    /// [`Machine::apply`] then gets only the commands that are in the log themselves.
     fn on_leader(&self) -> Option<&dyn LeaderMachine> {
         None
     }
@@ -86,11 +89,10 @@ pub trait Machine: Send + Sync + fmt::Debug + 'static {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum MachineError {
-    /// The command is refused. The caller gets [`Refusal::Refused`] with this text, whichever
-    /// member applies the command.
+    /// The command is refused. The caller gets [`Refusal::Refused`] with this text.
     #[error("{0}")]
     Refused(String),
-    /// The state could not be read; the member must not continue.
+    /// The state could not be read. The command fails; a logged command stops the member.
     #[error(transparent)]
     State(#[from] Error),
 }
@@ -168,20 +170,22 @@ impl MachineView<'_> {
         self.meta.revision
     }
 
-    /// The command's log index: unique, except that the commands of one batch share it.
+    /// The log index that follows the state: unique among the commands that take effect, except
+    /// that the commands of one batch share it.
     #[must_use]
     pub fn index(&self) -> LogIndex {
         self.index
     }
 
-    /// Term of the leader that appended the command.
+    /// Term of the leader that appends the command's entry.
     #[must_use]
     pub fn term(&self) -> Term {
         self.term
     }
 
-    /// The error for a command that needs a newer version of a machine than this member has. The
-    /// member stops at the command, because it cannot reach the same state as the others.
+    /// The error for a command that needs a newer version of a machine than this member has. A
+    /// leader refuses the command. A logged command stops the member, which cannot reach the same
+    /// state as the others.
     #[must_use]
     pub fn unsupported(&self, machine: &str, version: u32) -> MachineError {
         let name = format!("{machine}, version {version}");

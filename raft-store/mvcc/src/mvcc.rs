@@ -5,7 +5,6 @@
 //! never before. `stages` has the code that applies entries.
 
 mod health;
-mod replay;
 mod stages;
 mod sweep;
 mod watching;
@@ -16,7 +15,7 @@ use crate::apply::{self, Growth, attached};
 use crate::auth::{self, AuthGate, SharedAuth};
 use crate::cache::CachedView;
 use crate::db::meta::{Meta, bootstrap_batch, identify};
-use crate::db::{Family, MapView, StateDb, Step, View};
+use crate::db::{Family, MapView, StateDb, Step, View, migration};
 use crate::hash::{self, HashKv};
 use crate::index::Index;
 use crate::layout::{decode_lease, lease_key, parse_lease_key, prefix_bounds};
@@ -24,9 +23,11 @@ use crate::lease_changes::{LeaseChanges, LeaseFeed};
 use crate::operations::{Counter, Operations};
 use crate::published::Published;
 use crate::read::Keyspace;
+use crate::replay::ReplayGuard;
 use crate::space::Space;
+use crate::version::check_version_limit;
 use crate::watch::Ring;
-use crate::{Alarm, Applied, DigestLog, Error, Options, StoredLease, db, page, read};
+use crate::{Alarm, Applied, Error, Options, StoredLease, db, page, read};
 use bytes::Bytes;
 use quorate_auth::{AuthState, TokenSink};
 use quorate_seams::bug;
@@ -53,8 +54,7 @@ pub struct Mvcc {
     writer: Mutex<()>,
     now: RwLock<Arc<Published>>,
     durable: Mutex<Option<LogIndex>>,
-    digests: Mutex<Option<DigestLog>>,
-    last_custom_entry: Mutex<Option<LogIndex>>,
+    pub(crate) replay: ReplayGuard,
     ring: Arc<Ring>,
     leases: LeaseFeed,
     auth: SharedAuth,
@@ -71,12 +71,19 @@ impl Mvcc {
     /// Opens the state in a database, as of its last flush. Reads the whole history, to index it.
     ///
     /// # Errors
-    /// The database failed, or the state belongs to another cluster or has another format.
+    /// The database failed, or the state belongs to another cluster or has another format, or
+    /// [`Error::VersionLimit`].
     pub fn open(db: Arc<dyn StateDb>, options: Options) -> Result<Arc<Self>, Error> {
+        check_version_limit()?;
         let view = db.view();
         let (meta, identity) = (Meta::load(&*view)?, identify(&*view, options.cluster)?);
         let auth = auth::load(&*view)?;
         let index = Index::load(&*view)?;
+        let view = match migration::batch(&*view, &meta, index.record())? {
+            // Not flushed: if this start fails, the release that has written the state can go on.
+            Some(batch) => db.write(&batch).map(|()| db.view())?,
+            None => view,
+        };
         let view = Arc::new(CachedView::load(view)?);
         if !identity.is_empty() {
             db.write(&identity)?;
@@ -92,8 +99,7 @@ impl Mvcc {
             // A database opens in its last flushed state, so what it has applied is durable.
             durable: Mutex::new(meta.applied.index),
             now: RwLock::new(Arc::new(Published { view, index, meta, epoch: 0 })),
-            digests: Mutex::default(),
-            last_custom_entry: Mutex::default(),
+            replay: ReplayGuard::default(),
             ring: Arc::new(ring),
             leases: LeaseFeed::default(),
             auth: SharedAuth::new(auth),
@@ -427,6 +433,7 @@ impl Mvcc {
         let (mut newest, _writer) = (self.newest(), self.writer.lock());
         let mut installed = Meta::default();
         let mut identity = db::Batch::default();
+        let mut migration = None;
         let mut auth = AuthState::default();
         let (mut index, mut leases) = (Index::default(), MapView::default());
         // Also on failure, because the state may have been replaced already.
@@ -436,8 +443,12 @@ impl Mvcc {
             installed = Meta::load(view)?;
             auth = auth::load(view)?;
             (index, leases) = (Index::load(view)?, CachedView::leases_of(view)?);
+            migration = migration::batch(view, &installed, index.record())?;
             Ok(())
         })?;
+        if let Some(batch) = migration {
+            self.db.write(&batch)?;
+        }
         self.auth.replace(auth);
         let applied = installed.applied.clone();
         let revision = installed.revision;
@@ -497,10 +508,7 @@ impl Mvcc {
     pub(crate) fn begin_at(&self, meta: Meta, index: Index) -> Result<(), Error> {
         let (mut newest, _writer) = (self.newest(), self.writer.lock());
         *newest = Newest::default();
-        let mut batch = db::Batch::default();
-        let (key, value) = meta.encode(index.record());
-        batch.put(Family::Meta, key, value);
-        self.db.write(&batch)?;
+        self.db.write(&meta.to_batch(index.record()))?;
         self.db.flush()?;
         self.auth.replace(auth::load(&*self.db.view())?);
         let revision = meta.revision;

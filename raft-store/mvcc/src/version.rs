@@ -12,13 +12,21 @@
 //! | 5 | a state, and so a snapshot, has each value only in its history |
 //! | 6 | the effects of a state machine's command, in place of the command; the alarm CORRUPT |
 //!
+//! Every member supports [`OLDEST_VERSION`], so nothing waits for that version, and the first leader
+//! of a cluster commits it at once. Still, a state gets it only from the log: effects name the last
+//! write to the machines' keys, and all members must begin to record that write at the same entry.
+//!
 //! Invariants: the cluster version never decreases, and a program that does not support it does not
 //! open the state.
 
+use crate::Error;
 use std::sync::OnceLock;
 
-/// The version that every release can read.
+/// The oldest format of commands, and the format of all replies.
 pub(crate) const FIRST: u8 = 1;
+
+/// The version of an empty state, and the least that an opened state has; see [`crate::db::migration`].
+pub(crate) const INITIAL: u8 = 5;
 
 /// The version from which the log may have the effects of a [`crate::LeaderMachine`].
 pub(crate) const EFFECTS: u8 = 6;
@@ -26,34 +34,45 @@ pub(crate) const EFFECTS: u8 = 6;
 /// The newest version.
 pub(crate) const NEWEST: u8 = 6;
 
-/// The version of a cluster that has never raised it, and of members that report none.
-pub const FIRST_RELEASE: u8 = 3;
+/// The version that every member of a cluster must support.
+pub const OLDEST_VERSION: u8 = 6;
 
 /// Environment variable that limits the members of this process, and so the cluster, to an older
 /// version.
 const VERSION_VARIABLE: &str = "QUORATE_CLUSTER_VERSION";
 
 /// The newest version that members in this process support. Set the environment variable
-/// `QUORATE_CLUSTER_VERSION` to an older version to keep a downgrade to that release possible:
-/// members then act as members of that release. A value that is not a number stands for the first
-/// release.
+/// `QUORATE_CLUSTER_VERSION` to the version of the previous release to keep a downgrade possible.
+/// With a value that is no number or is below [`OLDEST_VERSION`], no state can be opened.
 #[must_use]
 pub fn supported_version() -> u8 {
-    static MAX_VERSION: OnceLock<u8> = OnceLock::new();
-    *MAX_VERSION.get_or_init(|| {
+    version_limit().as_ref().map_or(OLDEST_VERSION, |version| *version)
+}
+
+/// Fails if the environment asks for a version that this release cannot keep to.
+pub(crate) fn check_version_limit() -> Result<(), Error> {
+    version_limit().clone().map(drop).map_err(|value| Error::VersionLimit { value })
+}
+
+fn version_limit() -> &'static Result<u8, String> {
+    static LIMIT: OnceLock<Result<u8, String>> = OnceLock::new();
+    LIMIT.get_or_init(|| {
         parse_version_limit(
             &std::env::var_os(VERSION_VARIABLE).unwrap_or_default().to_string_lossy(),
         )
     })
 }
 
-fn parse_version_limit(text: &str) -> u8 {
+/// The version, or else the text that is refused.
+fn parse_version_limit(text: &str) -> Result<u8, String> {
     match text.trim() {
-        "" => NEWEST,
-        text => {
-            let version = text.parse().unwrap_or(u64::from(FIRST_RELEASE));
-            u8::try_from(version).unwrap_or(NEWEST).clamp(FIRST_RELEASE, NEWEST)
-        }
+        "" => Ok(NEWEST),
+        text => match text.parse::<u64>() {
+            Ok(version) if version >= OLDEST_VERSION.into() => {
+                Ok(u8::try_from(version).unwrap_or(NEWEST).min(NEWEST))
+            }
+            _ => Err(text.to_owned()),
+        },
     }
 }
 
@@ -62,17 +81,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_can_be_pinned_only_to_known_versions() {
-        for (text, version) in [
-            ("", NEWEST),
-            (" ", NEWEST),
-            ("3", 3),
-            (" 4\n", 4),
-            ("0", FIRST_RELEASE),
-            ("999", NEWEST),
-            ("0.1.0", FIRST_RELEASE),
-        ] {
-            assert_eq!(parse_version_limit(text), version, "{text:?}");
+    fn a_process_can_be_pinned_only_to_supported_versions() {
+        for (text, version) in [("", NEWEST), (" ", NEWEST), (" 6\n", 6), ("999", NEWEST)] {
+            assert_eq!(parse_version_limit(text), Ok(version), "{text:?}");
+        }
+        for text in ["0", "5", "0.5.0"] {
+            assert_eq!(parse_version_limit(text), Err(text.to_owned()));
         }
     }
 }

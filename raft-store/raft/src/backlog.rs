@@ -7,7 +7,6 @@
 //!
 //! Invariant: a full backlog waits for nothing but this member's own state. It is full only while
 //! it begins with a committed entry, and applying and flushing such entries takes no further one.
-//! The entries that a state from [`crate::node::comparison`] waits for are exempt.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::Notify;

@@ -8,6 +8,7 @@ mod check_quorum;
 mod fetches;
 pub(crate) mod fitness;
 pub(crate) mod inbound;
+mod lineage_monitor;
 mod log_damage;
 pub(crate) mod membership;
 pub(crate) mod removal;
@@ -15,7 +16,6 @@ pub(crate) mod requests;
 pub(crate) mod retention;
 pub(crate) mod shared_request;
 mod status;
-mod survey;
 
 use crate::backlog::Backlog;
 use crate::error::{Error, start_error};
@@ -27,7 +27,6 @@ use crate::network::Network;
 use crate::network::hello::probe_all;
 use crate::network::rollback::{self, LeaderCheck, RollbackDetector};
 use crate::node::applier::Fault;
-use crate::node::comparison::{Comparison, ComparisonContext};
 use crate::node::leadership::{Leadership, LeadershipWatch};
 use crate::node::log_store::LogStore;
 use crate::node::sole_leader::SoleLeader;
@@ -36,6 +35,7 @@ use crate::node::{Raft, RaftNode};
 use crate::options::Options;
 use crate::peers::Peers;
 use crate::proposals::Proposals;
+use crate::release_check::ReleaseCheck;
 use crate::runtime::with_distance;
 use crate::scratch::Scratch;
 use crate::snapshot::{SnapshotTraffic, Snapshots};
@@ -47,6 +47,7 @@ use check_quorum::check_quorum;
 use fetches::Fetches;
 use fitness::monitor::{Monitor, Subject};
 use fitness::probe::probe_voters;
+use lineage_monitor::LineageMonitor;
 use membership::{Members, finish_changes, keep_incarnations};
 use quorate_log::RaftLog;
 use quorate_mvcc::Mvcc;
@@ -55,7 +56,6 @@ use quorate_types::{LogIndex, MemberId, Term};
 use requests::read_index;
 use shared_request::SharedRequest;
 use std::sync::Arc;
-use survey::Survey;
 use tokio::sync::watch;
 use tracing::Instrument;
 
@@ -96,9 +96,9 @@ pub(crate) struct Inner {
     pub(crate) leader_check: LeaderCheck,
     pub(crate) sole: Arc<SoleLeader>,
     pub(crate) fetches: Fetches,
-    pub(crate) comparison: Arc<Comparison>,
+    pub(crate) releases: Arc<ReleaseCheck>,
     pub(crate) network: Arc<Network>,
-    survey: Arc<Survey>,
+    lineage_monitor: Arc<LineageMonitor>,
     fault: Fault,
     state_released: StateReleased,
     tasks: TaskSet,
@@ -109,11 +109,13 @@ impl Consensus {
     /// consensus. A member that has never run forms the cluster with its peers.
     ///
     /// # Errors
-    /// The options are invalid, log and state cannot be read or do not match, or another member has
-    /// seen more of the log than it holds.
+    /// The options are invalid, log and state cannot be read or do not match, another member has
+    /// seen more of the log than it holds, or half of the voters run a release that is too old.
     #[quorate_macros::boxed]
     pub async fn start(options: Options, parts: Parts) -> Result<Self, Error> {
-        let Parts { log, state, transport: unfenced, seams: Seams { clock, random, .. } } = parts;
+        let Parts { log, state, transport, seams: Seams { clock, random, .. } } = parts;
+        let releases = Arc::new(ReleaseCheck::new(transport));
+        let unfenced: Arc<dyn Transport> = Arc::clone(&releases) as _;
         let fence = Arc::new(Fence::new(log.clone()).map_err(start_error)?);
         let transport: Arc<dyn Transport> =
             Arc::new(FencedTransport { fence: Arc::clone(&fence), inner: Arc::clone(&unfenced) });
@@ -129,7 +131,7 @@ impl Consensus {
         let (state, state_released) = StateHandle::new(state);
         let snapshots = Snapshots::new(scratch.clone(), state.downgrade());
         let weak_state = state.downgrade();
-        let (mut machine, applied) = StateMachine::new(state.clone(), scratch.clone());
+        let (mut machine, applied) = StateMachine::new(state.clone(), scratch);
         machine.check_against(log.clone());
         machine.time_flushes(peers.fitness.flush.clone());
         let (made_durable, fault) = (machine.durable(), machine.fault());
@@ -145,17 +147,8 @@ impl Consensus {
             &*clock,
         )
         .await?;
+        releases.check_majority(&members)?;
         let leader_check = LeaderCheck::new(log.clone(), &machine);
-        let comparison = Comparison::new(ComparisonContext {
-            options: options.clone(),
-            incarnation: log.incarnation(),
-            members,
-            transport: Arc::clone(&transport),
-            clock: Arc::clone(&clock),
-            scratch,
-            peers: Arc::clone(&peers),
-        });
-        machine.compare_by(Arc::clone(&comparison));
 
         let incarnation = Arc::new(LogIncarnation::new(log.incarnation()));
         let rollback = Arc::<RollbackDetector>::default();
@@ -175,7 +168,6 @@ impl Consensus {
         let raft = raft.map_err(start_error)?;
         let node = Arc::new(RaftNode { options, raft, clock, transport, peers });
         let RaftNode { options, raft, clock, peers, .. } = &*node;
-        comparison.join(&node);
         with_distance(peers, async { bundled(|| raft.run()) }).await;
 
         let tasks = TaskSet::new();
@@ -190,7 +182,7 @@ impl Consensus {
             &backlog,
             Arc::clone(&linearizer),
             machines,
-            weak_state.clone(),
+            weak_state,
             random.clone(),
         );
         tasks.spawn(check_quorum(Arc::clone(&node), leadership.clone()).in_current_span());
@@ -219,16 +211,15 @@ impl Consensus {
         bootstrap(&node, &incarnation, &leadership, &tasks).await?;
         tasks.spawn(probe_all(Arc::clone(&node)).in_current_span());
         tasks.spawn(probe_voters(Arc::clone(&node)).in_current_span());
-        let survey = Arc::new(Survey {
+        let lineage_monitor = Arc::new(LineageMonitor {
             node: Arc::clone(&node),
             fence,
             transport: unfenced,
-            state: weak_state,
             incarnation: incarnation.own(),
             reports: Default::default(),
             reported: Default::default(),
         });
-        tasks.spawn(Arc::clone(&survey).run(random, fault.clone()).in_current_span());
+        tasks.spawn(Arc::clone(&lineage_monitor).run(random, fault.clone()).in_current_span());
         let inner = Inner {
             node,
             leadership,
@@ -245,9 +236,9 @@ impl Consensus {
             leader_check,
             sole,
             fetches: Fetches::default(),
-            comparison,
+            releases,
             network,
-            survey,
+            lineage_monitor,
             fault,
             state_released,
             tasks,
@@ -265,7 +256,6 @@ impl Consensus {
             tracing::warn!(%error, "consensus had already stopped");
         }
         self.inner.network.is_stopped.send_replace(true);
-        self.inner.comparison.stop().await;
         self.inner.fetches.stop().await;
         self.inner.state_released.wait().await;
     }
@@ -328,13 +318,6 @@ impl Consensus {
         if let Err(error) = self.inner.node.raft.trigger().snapshot().await {
             tracing::debug!(%error, "no snapshot is built: the member is stopping");
         }
-    }
-
-    /// How often since the start a command of the application had another result on this member than
-    /// the one that counted.
-    #[must_use]
-    pub fn divergences(&self) -> u64 {
-        self.inner.comparison.divergences()
     }
 
     /// Totals of the snapshots sent and received since the start.

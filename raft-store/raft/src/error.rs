@@ -44,6 +44,12 @@ pub enum Error {
         /// Which member remembers what.
         reason: String,
     },
+    /// So many voters run a release older than 0.5 that the others are no majority.
+    #[error("this member cannot start: {reason}")]
+    OutdatedPeer {
+        /// Names one of these voters, and the ways to upgrade.
+        reason: String,
+    },
     /// The member has ended after a failure that it must not continue from, such as a failed disk
     /// or damaged data.
     #[error("member {:x} no longer takes part in consensus: {reason}", member.0)]

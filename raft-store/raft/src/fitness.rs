@@ -10,8 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use wait::Stopwatch;
 
-/// What a member tells its leader with each answer to a heartbeat. Earlier releases tell nothing, which counts as the
-/// default.
+/// What a member tells its leader with each answer to a heartbeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Report {
     /// The longest recent wait for a write of its log.

@@ -9,7 +9,7 @@ use crate::incarnation::LogIncarnation;
 use crate::scratch::Scratch;
 use crate::snapshot::{Checksums, SnapshotReceiver, Traffic};
 use crate::wire::{
-    Frame, decode_append, decode_append_reply, decode_digests, decode_held, decode_hello_request,
+    Frame, decode_append, decode_append_reply, decode_held, decode_hello_request,
     decode_hello_response, decode_membership, decode_offer, decode_payload, decode_reply,
     decode_transfer, decode_transfer_reply, decode_vote, decode_vote_reply, decode_vote_request,
     encode_append, encode_membership, encode_offer, encode_payload, encode_vote,
@@ -31,9 +31,8 @@ pub fn wire(data: &[u8]) {
     if let Ok(vote) = decode_vote(bytes()) {
         assert_eq!(decode_vote(encode_vote(&vote)).ok(), Some(vote));
     }
-    let own = crate::types::Vote::new_committed(1, 1);
-    if let Ok((incarnation, request)) = decode_vote_request(bytes(), own) {
-        let again = decode_vote_request(encode_vote_request(&request, incarnation), own);
+    if let Ok((incarnation, request)) = decode_vote_request(bytes()) {
+        let again = decode_vote_request(encode_vote_request(&request, incarnation));
         assert_eq!(again.ok(), Some((incarnation, request)));
     }
     if let Ok((envelope, request)) = decode_append(bytes()) {
@@ -49,7 +48,6 @@ pub fn wire(data: &[u8]) {
         assert_eq!(format!("{again:?}"), format!("{payload:?}"));
     }
     let _ = decode_append_reply(bytes());
-    let _ = decode_digests(bytes());
     let _ = decode_held(bytes());
     if let Ok(files) = decode_offer(bytes()) {
         assert_eq!(decode_offer(encode_offer(&files)).ok(), Some(files));

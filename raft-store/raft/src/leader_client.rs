@@ -104,14 +104,14 @@ impl LeaderClient {
             // served any more.
             let stopped = known.has_changed().is_err();
             if stopped || self.node.clock.now() >= deadline {
-                return Err(Error::unavailable(reason));
+                return Err(Error::decode_unavailable(reason, Certainty::DefinitelyNot));
             }
             let pause = self.node.options.timing.heartbeat.min(Duration::from_millis(25));
             // A new leader ends the pause early.
             let woken = timeout(&*self.node.clock, pause, known.changed()).await;
             if let Some(Err(_)) = woken {
                 // Consensus has ended: without this the loop would spin.
-                return Err(Error::unavailable(reason));
+                return Err(Error::decode_unavailable(reason, Certainty::DefinitelyNot));
             }
         }
     }
@@ -206,17 +206,13 @@ impl LeaderClient {
         if self.node.clock.now() >= deadline {
             return Error::Timeout;
         }
-        Error::Unavailable { reason, certainty: Certainty::Unknown }
+        Error::decode_unavailable(reason, Certainty::Unknown)
     }
 
     /// The error of requests to a member that has stopped taking part.
     fn ended(&self, reason: String) -> Error {
         if is_shutdown(&reason) {
-            Error::unavailable(format!(
-                "{}: its id is {:x}",
-                Unavailability::Stopped.reason(),
-                self.node.id().0
-            ))
+            Unavailability::Stopped.because(format_args!("its id is {:x}", self.node.id().0))
         } else {
             Error::Fatal { reason }
         }
@@ -226,8 +222,8 @@ impl LeaderClient {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::member::{UnaryTransport, simulate};
-    use crate::wire::{HelloResponse, Reply};
+    use crate::tests::member::{UnaryTransport, hello_answer, simulate};
+    use crate::wire::Reply;
     use quorate_macros::async_impl;
     use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -243,9 +239,7 @@ mod tests {
         async fn unary(&self, to: &Peer, method: Method, _: Duration) -> Result<Bytes, CallError> {
             let log = self.0.load(Ordering::Relaxed);
             match method {
-                Method::Hello => {
-                    Ok(wire::encode_hello_response(&HelloResponse::new(log, false, None)))
-                }
+                Method::Hello => Ok(hello_answer(log)),
                 Method::LeaseKeepAlive => {
                     let reply = Reply { body: Bytes::from_static(b"renewed"), index: None };
                     Ok(wire::encode_reply(Attempt::Done(reply), log))

@@ -15,9 +15,10 @@
 //! | `overload` | shares the leader among senders, and refuses the commands that would be late |
 //! | `task_bundle`, `runtime` | run openraft's tasks |
 //! | `types`, `span`, `wire` | entries, votes and members, with their spans and byte formats |
+//! | `release_check` | refuses members that are too old to work with |
 //! | `lineage` | keeps a restored or forced cluster apart from its former members |
 //! | `snapshot` | sends and receives the state |
-//! | `node` | the openraft instance: stores and applies entries, compares results, follows leadership |
+//! | `node` | the openraft instance: stores and applies entries, follows leadership |
 //! | `network` | calls other members, and detects a log that was rolled back |
 //! | `linearizer`, `proposals` | at the leader, confirm reads, and batch commands into entries |
 //! | `leader_client` | sends requests to the current leader |
@@ -61,7 +62,6 @@ pub mod fuzz;
 mod incarnation;
 mod leader_client;
 mod leader_lease;
-mod legacy;
 mod lineage;
 mod linearizer;
 mod log_repair;
@@ -72,6 +72,7 @@ mod overload;
 mod peers;
 mod proposals;
 mod rebuild;
+mod release_check;
 mod replay;
 mod runtime;
 mod scratch;
@@ -82,22 +83,21 @@ mod state_handle;
 mod task_bundle;
 mod transport;
 mod types;
-#[doc(hidden)]
-pub mod unstable;
 mod wire;
 
 pub use backup::{Restored, backup_state, bootstrap_state, restore};
 pub use consensus::admission::AdmittedCall;
+pub use consensus::fitness::Vitals;
 pub use consensus::inbound::decode_description;
 pub use consensus::{Consensus, Parts};
 pub use error::Error;
 pub use force_new_cluster::force_new_cluster;
-#[allow(deprecated, reason = "the released names stay")]
-pub use legacy::{found, leader_reply, make_alone};
 pub use log_repair::{LogRepair, RepairedLog};
-pub use network::outages::LOG_DIRECTIVES;
+pub use network::outages::{ADVISE_AFTER, LOG_DIRECTIVES, WARN_AFTER};
 pub use node::leadership::Leadership;
 pub use options::{Options, Retention, Timing};
+pub use overload::gate::{Gates, Traffic};
+pub use overload::{Flow, FlowOrigin, Load};
 pub use peers::PeerHealth;
 pub use rebuild::{FetchedState, Rebuild};
 pub use replay::replay;

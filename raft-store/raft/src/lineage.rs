@@ -2,7 +2,7 @@
 //!
 //! Both may have the same ids, addresses, terms and indexes, with different entries, so Raft cannot
 //! tell them apart. Therefore each member belongs to a *lineage*, which its calls name. A cluster
-//! as it was first formed has the original lineage, whose calls are those of earlier releases.
+//! as it was first formed has the original lineage, whose calls name none.
 //!
 //! A restored or forced member is *pending*: it exchanges nothing but reports with others. At its
 //! first start it draws a random number. As soon as it knows the numbers of a majority of its

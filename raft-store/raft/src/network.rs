@@ -119,7 +119,7 @@ pub(crate) type Rpc<T> = Result<T, RPCError<TypeConfig>>;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Follower {
     pub(crate) id: u64,
-    /// See [`crate::leader_lease`]. Members of release 0.4.0 never do.
+    /// See [`crate::leader_lease`].
     pub(crate) has_promised: bool,
 }
 
@@ -264,13 +264,8 @@ impl Link {
         // The receiver flushes and reads its own state before it answers.
         let bytes: u64 = outgoing.files().iter().map(|file| file.length).sum();
         let limit = peers.time_limit(peer.id) + Duration::from_secs(5 + bytes / DISK_BYTES);
-        let held = transport.call(&peer, Method::OfferSnapshot, offer, limit).await;
-        let held = match held {
-            Ok(held) => wire::decode_held(held).unwrap_or_default(),
-            // A member of an older version does not know the method: it receives everything.
-            Err(CallError::Refused { .. }) => Vec::new(),
-            Err(error) => return Err(error),
-        };
+        let held = transport.call(&peer, Method::OfferSnapshot, offer, limit).await?;
+        let held = wire::decode_held(held).unwrap_or_default();
         // Only now: openraft tries again and again while the receiver is down.
         let outgoing = snapshots.verify(outgoing).await.map_err(|error| CallError::NotSent {
             peer: peer.to_string(),

@@ -3,7 +3,6 @@
 //! state machine.
 
 pub(crate) mod applier;
-pub(crate) mod comparison;
 pub(crate) mod invariants;
 pub(crate) mod leadership;
 pub(crate) mod log_store;

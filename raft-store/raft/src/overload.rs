@@ -45,8 +45,8 @@ pub enum FlowOrigin {
     Local,
     /// The controllers and the scheduler beside this member.
     Controllers,
-    /// Another member by its id, or another instance by a random number. Earlier releases do not
-    /// name themselves, and share the number 0.
+    /// Another member by its id, or another instance by a random number. Commands without a
+    /// ticket share the number 0.
     Remote(u64),
 }
 
@@ -78,6 +78,5 @@ pub(crate) fn is_overload(error: &Error) -> bool {
 }
 
 fn overloaded(cause: impl Display) -> Error {
-    let kind = Unavailability::TooManyRequests.reason();
-    Error::unavailable(format!("{kind}: the cluster is overloaded: {cause}"))
+    Unavailability::TooManyRequests.because(format_args!("the cluster is overloaded: {cause}"))
 }

@@ -5,7 +5,7 @@
 //! [`crate::proposals::pace`] decides when an entry is proposed and how many commands it takes. If nothing
 //! else is in flight, a command skips the queue and goes directly to openraft. While the
 //! [`crate::backlog`] is full, writes stay in the queue, and all other commands skip it. Commands
-//! that only the leader runs go through [`evaluation`] instead.
+//! for the application's machines go through [`evaluation`] or [`raw`] instead.
 //!
 //! Invariants: the commands of one [`Flow`] are applied in the order in which they were queued. Every
 //! proposal is answered exactly once and by its deadline, normally by the task that applies it. A
@@ -17,8 +17,10 @@ mod evaluation;
 pub(crate) mod pace;
 mod pipeline;
 pub(crate) mod queue;
+mod raw;
 mod read_only;
 pub(crate) mod waiting;
+mod write_lock;
 
 use crate::backlog::Backlog;
 use crate::linearizer::Linearizer;
@@ -29,7 +31,6 @@ use crate::state_handle::WeakStateHandle;
 use crate::types::attempt::Attempt;
 use crate::types::callback::Callback;
 use crate::types::{Proposal, TypeConfig, log_id};
-use crate::wire::proposal::TICKETS_SINCE;
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::ClientWriteError;
@@ -48,6 +49,7 @@ use std::task::Poll;
 use tokio::sync::oneshot;
 use tracing::Instrument;
 use waiting::Waiting;
+use write_lock::{Permit, WriteLock};
 
 /// Limit of commands in one entry.
 const BATCH_COMMANDS: usize = 1024;
@@ -69,9 +71,12 @@ pub(crate) struct Proposals {
     queue: Arc<Queue>,
     /// The queue of [`evaluation`].
     leader_commands: Arc<Queue>,
+    /// The queue of [`raw`]; `None` if there is no raw machine.
+    raw_commands: Option<Arc<Queue>>,
+    machines: Machines,
+    lock: WriteLock,
     leader_gates: Gates,
     forward_gates: Gates,
-    state: WeakStateHandle,
     in_flight: InFlight,
     backlog: Arc<Backlog>,
 }
@@ -114,15 +119,24 @@ impl Proposals {
         random: SharedRandom,
     ) -> Self {
         let in_flight = InFlight::default();
+        let lock = WriteLock::new();
         let (queue, pipeline) = Pipeline::new(node, backlog, in_flight.clone());
         tasks.spawn(
-            drive(Arc::clone(node), pipeline, in_flight.clone(), machines).in_current_span(),
+            drive(Arc::clone(node), pipeline, lock.clone(), in_flight.clone()).in_current_span(),
         );
+        let raw_commands = machines.names().any(|name| machines.is_raw(name)).then(|| {
+            let (queue, pipeline) = Pipeline::new(node, backlog, InFlight::default());
+            let linearizer = Arc::clone(&linearizer);
+            let raw =
+                raw::drive(Arc::clone(node), pipeline, lock.clone(), linearizer, state.clone());
+            tasks.spawn(raw.in_current_span());
+            queue
+        });
         let (leader_commands, pipeline) = Pipeline::new(node, backlog, InFlight::default());
         let evaluation =
-            evaluation::drive(Arc::clone(node), pipeline, linearizer, state.clone(), random);
+            evaluation::drive(Arc::clone(node), pipeline, lock.clone(), linearizer, state, random);
         tasks.spawn(evaluation.in_current_span());
-        for queue in [&queue, &leader_commands] {
+        for queue in [&queue, &leader_commands].into_iter().chain(&raw_commands) {
             tasks.spawn(Arc::clone(queue).keep_sweeping().in_current_span());
         }
         Self {
@@ -130,9 +144,11 @@ impl Proposals {
             clock: Arc::clone(&node.clock),
             queue,
             leader_commands,
+            raw_commands,
+            machines,
+            lock,
             leader_gates: Gates::new(LEADER_WINDOW, &node.clock),
             forward_gates: Gates::new(FORWARD_WINDOW, &node.clock),
-            state,
             in_flight,
             backlog: Arc::clone(backlog),
         }
@@ -143,13 +159,9 @@ impl Proposals {
         if is_leading { &self.leader_gates } else { &self.forward_gates }
     }
 
-    /// Whether all members take a forwarded command with its flow.
-    pub(crate) fn has_tickets(&self) -> bool {
-        self.state.upgrade().is_some_and(|state| state.version() >= TICKETS_SINCE)
-    }
-
     pub(crate) fn load(&self) -> Load {
         let queues = self.queue.load().merge(self.leader_commands.load());
+        let queues = self.raw_commands.iter().map(|queue| queue.load()).fold(queues, Load::merge);
         queues.merge(self.leader_gates.load()).merge(self.forward_gates.load())
     }
 
@@ -160,8 +172,8 @@ impl Proposals {
         flow: Flow,
         deadline: Monotonic,
     ) -> Attempt<Answer> {
-        if LeaderCommand::decode(&command).is_some() {
-            return Box::pin(self.evaluate(command, flow, deadline)).await;
+        if let Some(queue) = self.machine_queue(&command) {
+            return Box::pin(self.evaluate(queue, command, flow, deadline)).await;
         }
         if let Some(entry_in_flight) = self.skip_queue(&command) {
             // Boxed, so that the future of queued proposals stays small.
@@ -170,16 +182,29 @@ impl Proposals {
         self.queue.push(command, flow, deadline).await.unwrap_or_else(|_| stopped())
     }
 
+    /// The queue of a command for a machine; `None` for any other command.
+    fn machine_queue(&self, command: &[u8]) -> Option<&Queue> {
+        let command = LeaderCommand::decode(command)?;
+        let raw = self.raw_commands.as_deref().filter(|_| command.is_raw(&self.machines));
+        Some(raw.unwrap_or(&self.leader_commands))
+    }
+
     /// Queues a command that only the leader runs. The application may hang, so each caller watches
     /// its own deadline.
-    async fn evaluate(&self, command: Bytes, flow: Flow, deadline: Monotonic) -> Attempt<Answer> {
-        let mut answered = self.leader_commands.push(command, flow, deadline);
+    async fn evaluate(
+        &self,
+        queue: &Queue,
+        command: Bytes,
+        flow: Flow,
+        deadline: Monotonic,
+    ) -> Attempt<Answer> {
+        let mut answered = queue.push(command, flow, deadline);
         tokio::select! {
             biased;
             answer = &mut answered => answer.unwrap_or_else(|_| stopped()),
             () = self.clock.sleep_until(deadline) => {
                 // On a busy machine the sweep may be late, and the command may still be queued.
-                self.leader_commands.sweep();
+                queue.sweep();
                 answered.try_recv().unwrap_or_else(|_| timed_out())
             }
         }
@@ -191,7 +216,8 @@ impl Proposals {
             let passes = Command::decode(command.clone()).is_ok_and(|command| !is_write(&command));
             return passes.then(|| self.in_flight.begin());
         }
-        if self.queue.waiting() == 0 { self.in_flight.begin_alone() } else { None }
+        let is_idle = self.queue.waiting() == 0 && self.lock.is_free();
+        if is_idle { self.in_flight.begin_alone() } else { None }
     }
 
     /// Proposes a command that has skipped the queue.
@@ -209,7 +235,8 @@ impl Proposals {
             let _ = reply.send(attempt);
         };
         let outcome = async {
-            match pass(&self.raft, Proposal::of(&command), None, answer).await {
+            let permit = self.lock.shared().await;
+            match pass(&self.raft, permit, Proposal::of(&command), None, answer).await {
                 Ok(()) => match answered.await {
                     Ok(attempt) => attempt,
                     Err(_) => why_stopped(&self.raft).await,
@@ -227,14 +254,11 @@ impl Proposals {
     /// Proposes a command in an entry of its own, only if this member leads in exactly this term.
     pub(crate) async fn propose_in_term(&self, command: &[u8], term: Term) -> Attempt<Outcome> {
         let (reply, answered) = oneshot::channel();
-        let answer = Callback::new(move |result| {
-            // The caller may have given up; the outcome is valid nevertheless.
-            let _ = reply.send(answer_of(result));
-        });
-        let leader = *log_id(term.0, 0).committed_leader_id();
-        let write = self.raft.write(Proposal::of(command));
-        if let Err(error) = write.responder(answer).with_leader(leader).await {
-            return Attempt::ended(&error);
+        // The caller may have given up; the outcome is valid nevertheless.
+        let answer = move |attempt| drop(reply.send(attempt));
+        let permit = self.lock.shared().await.in_term(term);
+        if let Err(refused) = pass(&self.raft, permit, Proposal::of(command), None, answer).await {
+            return refused.map(|answer| Attempt::Done(answer.outcome));
         }
         let attempt = answered.await.unwrap_or_else(|_| stopped());
         attempt.map(|answer| Attempt::Done(answer.outcome))
@@ -277,34 +301,32 @@ async fn why_stopped(raft: &Raft) -> Attempt<Answer> {
 /// proposals: then nothing has happened.
 async fn pass(
     raft: &Raft,
+    permit: Permit,
     proposal: Proposal,
     committed: Option<oneshot::Sender<()>>,
     answer: impl FnOnce(Attempt<Answer>) + Send + 'static,
 ) -> Result<(), Attempt<Answer>> {
     let applied = Callback::new(move |result| answer(answer_of(result))).notify_commit(committed);
-    let passed = raft.client_write_ff(proposal, Some(applied)).await;
+    let passed = match permit.term {
+        None => raft.client_write_ff(proposal, Some(applied)).await,
+        Some(term) => {
+            let leader = *log_id(term.0, 0).committed_leader_id();
+            raft.write(proposal).responder(applied).with_leader(leader).await
+        }
+    };
+    drop(permit);
     passed.map_err(|fatal| Attempt::Refused(fatal.to_string()))
 }
 
-async fn drive(
-    node: Arc<RaftNode>,
-    mut pipeline: Pipeline,
-    in_flight: InFlight,
-    machines: Machines,
-) {
+async fn drive(node: Arc<RaftNode>, mut pipeline: Pipeline, lock: WriteLock, in_flight: InFlight) {
     loop {
         let (most, _gathering) = pipeline.next_entry().await;
+        let permit = pipeline.during(lock.shared()).await;
         let taken_at = node.clock.now();
-        let window = pipeline.application_window();
-        let mut gathered = pipeline.queue().take(most, GATHER_BYTES, |taken| {
-            taken.len() >= window
-                && taken.last().is_some_and(|it| machines.are_called_by(&it.command))
-        });
+        let mut gathered = pipeline.queue().take(most, GATHER_BYTES);
         for entry in entries(&mut gathered) {
-            let is_compared = node.peers.distance().is_some()
-                && entry.iter().any(|it| machines.are_called_by(&it.command));
-            pipeline.push(entry.len(), taken_at, is_compared, |commit| {
-                propose(Arc::clone(&node), entry, in_flight.begin(), commit)
+            pipeline.push(entry.len(), taken_at, |commit| {
+                propose(Arc::clone(&node), permit.clone(), entry, in_flight.begin(), commit)
             });
         }
     }
@@ -343,6 +365,7 @@ fn entries(gathered: &mut Vec<Queued>) -> Vec<Vec<Queued>> {
 /// Proposes an entry and waits until all its callers have been answered, each by its deadline.
 async fn propose(
     node: Arc<RaftNode>,
+    permit: Permit,
     entry: Vec<Queued>,
     entry_in_flight: InFlightEntry,
     committed: oneshot::Sender<()>,
@@ -369,7 +392,7 @@ async fn propose(
         let _ = applied.send(());
     };
     let mut over = pin!(async {
-        if let Err(refused) = pass(raft, proposal, Some(committed), answer).await {
+        if let Err(refused) = pass(raft, permit, proposal, Some(committed), answer).await {
             return waiting.answer(refused);
         }
         if on_applied.await.is_err() {

@@ -49,7 +49,7 @@ pub enum Method {
     FetchSnapshot,
     /// Tells the address at which the caller listens; any member serves it.
     Announce,
-    /// Exchanges the digests of the application's commands in an entry; any member serves it.
+    /// Asks for the digest of a logged command's result. Only members of release 0.5 send it.
     Compare,
     /// Another call, with the caller's lineage. The members of a restored or forced cluster send
     /// their calls this way; see [`Method::inner`].

@@ -6,7 +6,6 @@
 
 mod announcement;
 mod append;
-mod digests;
 mod entries;
 mod entry;
 pub(crate) mod fitness;
@@ -23,7 +22,6 @@ pub(crate) use announcement::{Announcement, decode_announcement};
 pub(crate) use append::{
     Envelope, decode_append, decode_append_reply, encode_append, encode_append_reply,
 };
-pub(crate) use digests::{Digests, EntryDigest, decode_digests};
 pub(crate) use entries::{EntriesRequest, decode_entries, decode_entries_request, encode_entries};
 pub(crate) use entry::{
     LogIdMsg, decode_membership, decode_payload, encode_membership, encode_payload,

@@ -260,7 +260,7 @@ pub(crate) async fn perform(
     let has_commands = cluster.plan.has_commands;
     let asked = ask(cluster, id, async move {
         Ok(match request {
-            Request::Txn(txn) if toggles::is_command(&core, &txn) => {
+            Request::Txn(txn) if toggles::is_command(&txn) => {
                 Response::Txn(toggles::execute(&core, txn).await?)
             }
             Request::Txn(txn) if has_commands => Response::Txn(machine::txn(&core, txn).await?),

@@ -272,7 +272,7 @@ impl Cluster {
         let db = Arc::clone(&self.nodes()[&id].db);
         let plan = &self.plan;
         let toggles = Toggles { release: self.random.next_u64() };
-        let puts = Puts { cluster: Arc::downgrade(self), member: id };
+        let puts = Puts(Arc::downgrade(self));
         let options = quorate_mvcc::Options {
             machines: Machines::default()
                 .with(Arc::new(puts))

@@ -1,12 +1,10 @@
-//! A state machine of the application, which carries out some of the clients' puts, and which is not deterministic on
-//! one member.
+//! A raw machine that carries out some of the clients' puts, and that is not deterministic.
 
-use crate::cluster::{Cluster, Health};
+use crate::cluster::Cluster;
 use bytes::Bytes;
 use quorate_member::MemberStore;
 use quorate_mvcc::{Command, Machine, MachineEffects, MachineError, MachineView};
 use quorate_store::{Error, Op, OpResponse, Store, Txn, TxnResponse};
-use quorate_types::MemberId;
 use std::sync::Weak;
 use std::sync::atomic::Ordering;
 
@@ -14,21 +12,13 @@ const NAME: &str = "puts";
 
 /// The machine of one member.
 #[derive(Debug)]
-pub(crate) struct Puts {
-    pub(crate) cluster: Weak<Cluster>,
-    pub(crate) member: MemberId,
-}
+pub(crate) struct Puts(pub(crate) Weak<Cluster>);
 
 impl Puts {
-    /// Whether to compute a wrong result. The checkers need the right one to win, so only the member that loses a tie
-    /// deviates, and not while it replays its log, when no other member may be there to compare with.
+    /// Whether to refuse a command by chance. Members would differ if each of them ran it.
     fn deviates(&self) -> bool {
-        self.cluster.upgrade().is_some_and(|cluster| {
-            cluster.plan.faults.nondeterminism
-                && !cluster.must_progress.load(Ordering::Relaxed)
-                && self.member.0 == cluster.plan.members
-                && cluster.with_health(Health::Up).contains(&self.member)
-                && cluster.random.below(10) == 0
+        self.0.upgrade().is_some_and(|cluster| {
+            !cluster.must_progress.load(Ordering::Relaxed) && cluster.random.below(20) == 0
         })
     }
 }

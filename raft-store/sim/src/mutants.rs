@@ -51,7 +51,10 @@ pub(crate) const CATALOGUE: &[Mutant] = &[
         "a rolled-back disk that starts while it is cut off takes part",
     ),
     mutant("raft-takes-lost-for-refused", "a call without a reply counts as never sent"),
-    mutant("raft-writes-an-outvoted-result", "a member keeps its own result of a command"),
+    mutant(
+        "raft-runs-a-raw-command-on-a-stale-state",
+        "a raw command does not wait for earlier entries",
+    ),
     mutant("mvcc-replays-commands-with-new-code", "the log has commands instead of their effects"),
     mutant("mvcc-applies-stale-effects", "effects apply although what they rest on has changed"),
     mutant("mvcc-overlooks-effects-in-flight", "a command sees only what is applied"),

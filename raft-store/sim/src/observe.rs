@@ -86,7 +86,7 @@ impl Client {
     ) -> Result<(), Error> {
         const OWN: i64 = 2;
         let (mut set, start) = (core.watch_set()?, request.from);
-        let requester = request.bell.clone().unwrap_or_default();
+        let requester = request.progress_requester.clone().unwrap_or_default();
         let mut requests = requester.listen();
         let everything = || WatchRequest::new(KeyRange::all());
         // The twin joins its group.

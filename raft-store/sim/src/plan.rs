@@ -35,8 +35,6 @@ pub(crate) struct Faults {
     pub(crate) reset: bool,
     /// The operator gives up on membership changes early, and repeats them at once.
     pub(crate) haste: bool,
-    /// One member refuses some of the commands that the others accept.
-    pub(crate) nondeterminism: bool,
     pub(crate) stalled_disk: bool,
     /// A member takes no calls, makes none, or loses one link.
     pub(crate) one_way: bool,
@@ -117,7 +115,6 @@ impl Plan {
             faults: Self::faults(random, seed),
             fault_gap: ms(pick(random, &[120, 300, 900])),
         };
-        plan.faults.nondeterminism = plan.has_commands && !alone && !plan.faults.members;
         if seed % 4 == 3 {
             plan.spread_out(random);
         }
@@ -179,7 +176,6 @@ impl Plan {
             rollback: !quiet && last.below(100) < 15,
             reset: !quiet && last.below(100) < 50,
             haste: operator.below(100) < 30,
-            nondeterminism: false,
             stalled_disk: !quiet && partial.below(100) < 25,
             one_way: !quiet && partial.below(100) < 25,
             large_packets: !quiet && partial.below(100) < 25,

@@ -20,7 +20,7 @@ pub(crate) const CAPACITY: u32 = 30;
 pub(crate) struct Slow {
     control: Control,
     cost: Duration,
-    runs_on_leader: bool,
+    is_raw: bool,
 }
 
 impl Slow {
@@ -28,7 +28,7 @@ impl Slow {
         Self {
             control: cluster.control.clone(),
             cost: cost(cluster),
-            runs_on_leader: !cluster.plan.has_commands,
+            is_raw: cluster.plan.has_commands,
         }
     }
 }
@@ -51,7 +51,7 @@ impl Machine for Slow {
     }
 
     fn on_leader(&self) -> Option<&dyn LeaderMachine> {
-        if self.runs_on_leader { Some(self) } else { None }
+        if self.is_raw { None } else { Some(self) }
     }
 }
 

@@ -1,4 +1,4 @@
-//! A state machine that runs on the leader, and whose code changes at every start of a member.
+//! A state machine whose code changes at every start of a member. It is a raw machine in every other release.
 //!
 //! Its command is a transaction that creates a key or deletes it, whichever changes it. So each effect rests on the one
 //! before, and the checkers judge it as they judge any transaction.
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use quorate_member::MemberStore;
 use quorate_mvcc::{
     Command, Evaluation, LeaderMachine, LeaderView, Machine, MachineEffects, MachineError,
-    MachineView, supported_version,
+    MachineView,
 };
 use quorate_seams::Random;
 use quorate_store::{Compare, Error, Op, OpResponse, PutOp, Txn, TxnResponse};
@@ -21,7 +21,7 @@ const DELETED: &str = "deleted";
 /// The machine of one run of a member.
 #[derive(Debug)]
 pub(crate) struct Toggles {
-    /// Decides which commands this code cannot handle.
+    /// Decides which commands this code cannot handle, and whether it is raw.
     pub(crate) release: u64,
 }
 
@@ -66,7 +66,7 @@ impl Machine for Toggles {
     }
 
     fn on_leader(&self) -> Option<&dyn LeaderMachine> {
-        Some(self)
+        if self.release & 8 == 0 { Some(self) } else { None }
     }
 }
 
@@ -79,10 +79,9 @@ pub(crate) fn draw(random: &dyn Random, value: Bytes) -> Txn {
     Txn::put(key.clone(), value).when(Compare::absent(key.clone())).otherwise([Op::delete(key)])
 }
 
-/// Whether to send a transaction to the machine. Before the cluster's version has risen, every member would run it.
-pub(crate) fn is_command(core: &MemberStore, txn: &Txn) -> bool {
+/// Whether to send a transaction to the machine.
+pub(crate) fn is_command(txn: &Txn) -> bool {
     matches!(&txn.success[..], [Op::Put(put)] if put.key.starts_with(PREFIX.as_bytes()))
-        && core.cluster_version() == supported_version()
 }
 
 /// Runs a command, and returns the response that the transaction would have.

@@ -86,7 +86,7 @@ impl Watcher {
                 .filter(|_| self.one_in(8))
                 .collect(),
             fragment: usize::from(self.one_in(4)),
-            bell: Some(ProgressRequester::new()),
+            progress_requester: Some(ProgressRequester::new()),
             range: self.range(),
         }
     }
@@ -120,7 +120,9 @@ impl Watcher {
             // The fragments of a revision so far.
             let mut events = Vec::new();
             while lives() && !self.one_in(64) {
-                if let Some(requester) = request.bell.as_ref().filter(|_| self.one_in(4)) {
+                if let Some(requester) =
+                    request.progress_requester.as_ref().filter(|_| self.one_in(4))
+                {
                     requester.request();
                 }
                 match timeout(clock, Duration::from_millis(200), session.items.recv()).await {

@@ -182,7 +182,7 @@ pub struct WatchRequest {
     /// Split a batch into fragments of at most this many bytes of keys and values; zero for never.
     pub fragment: usize,
     /// The handle that requests progress reports.
-    pub bell: Option<ProgressRequester>,
+    pub progress_requester: Option<ProgressRequester>,
 }
 
 impl WatchRequest {
@@ -196,7 +196,7 @@ impl WatchRequest {
             prev_kv: false,
             without: Vec::new(),
             fragment: 0,
-            bell: None,
+            progress_requester: None,
         }
     }
 
@@ -239,7 +239,7 @@ impl WatchRequest {
     /// Also reports progress whenever this handle requests it.
     #[must_use]
     pub fn with_progress_requester(mut self, requester: &ProgressRequester) -> Self {
-        self.bell = Some(requester.clone());
+        self.progress_requester = Some(requester.clone());
         self
     }
 

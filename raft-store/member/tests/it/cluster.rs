@@ -91,7 +91,7 @@ pub(crate) async fn start_each(
 /// A ready cluster with `count` members, the leader first, and its directory.
 pub(crate) async fn cluster(
     count: usize,
-    adapt: fn(MemberOptions) -> MemberOptions,
+    adapt: impl Fn(MemberOptions) -> MemberOptions,
 ) -> (TempDir, Vec<Member>) {
     let (root, addresses) = (tempfile::tempdir().unwrap(), free_addresses(count));
     let members = start_each(count, |id| adapt(options(root.path(), id, &addresses))).await;

@@ -17,6 +17,7 @@ mod membership;
 mod metrics;
 mod model;
 mod process;
+mod raw_machines;
 mod reads;
 mod refusals;
 mod restart;

@@ -31,8 +31,7 @@ pub(crate) struct Tuning {
     pub(crate) keep: u64,
     /// Bytes of a log segment.
     pub(crate) segment: u64,
-    /// Environment variables of the process, which make its disk fail or restrict it to the formats
-    /// of an older release.
+    /// Environment variables of the process, such as those that make its disk fail.
     pub(crate) environment: Vec<(&'static str, String)>,
     /// The program: this release's or another one's.
     pub(crate) program: PathBuf,

@@ -8,6 +8,7 @@ use quorate_member::{
     ClusterMember, Error, Loss, Machine, MachineEffects, MachineError, MachineView, Member,
     MemberOptions, Restore, Role, SalvageOptions, owner, restore, salvage,
 };
+use quorate_mvcc::Command;
 use quorate_seams::{Random, Seams, SeededRandom};
 use quorate_store::{Op, RangeRequest, Store, Txn};
 use quorate_types::Revision;
@@ -142,7 +143,9 @@ impl Machine for Notes {
 async fn a_salvage_names_the_commands_whose_machine_it_lacks() {
     let (root, options) = lone();
     let member = start_ready(options.clone().machine(Arc::new(Notes))).await;
-    member.core().execute("notes", Bytes::from("hello")).await.unwrap();
+    // As release 0.5 logs it.
+    let logged = Command::Custom { machine: "notes".to_owned(), body: "hello".into() };
+    member.core().consensus().propose(logged.encode().unwrap()).await.unwrap();
     member.txn(Txn::put("later", "v")).await.unwrap();
     let how = SalvageOptions::new(&options.data_dir, root.path().join("backup"));
     assert!(matches!(salvage(how.clone(), Seams::system()).await, Err(Error::InUse { .. })));

@@ -1,31 +1,23 @@
-//! Upgrades three members from the first release to this one, one at a time and under load. A
-//! downgrade is possible until all of them are upgraded.
+//! Upgrades three members from the previous release to this one, one at a time and under load. Both
+//! have the same cluster version, so a downgrade stays possible.
 //!
-//! An ordinary run uses this program, restricted to the formats of the first release.
-//! `make upgrade FROM=c816afe` builds and uses the real one, or a later release.
+//! An ordinary run uses this program for both releases. `make upgrade` builds and uses the previous one.
 
-use crate::process::Tuning;
+use crate::process::{Process, Tuning};
 use crate::trial::Trial;
+use quorate_seams::unused_loopback;
 use quorate_test_support::eventually;
 
-/// Options for a member of the first release.
+/// Options for a member of the previous release.
 fn older() -> Tuning {
     match std::env::var_os("QUORATE_OLDER") {
         Some(program) => Tuning { program: program.into(), ..Tuning::default() },
-        None => {
-            let held = ("QUORATE_CLUSTER_VERSION", "3".to_owned());
-            Tuning { environment: vec![held], ..Tuning::default() }
-        }
+        None => Tuning::default(),
     }
 }
 
-/// The cluster version of the older release.
-fn older_version() -> String {
-    std::env::var("QUORATE_OLDER_VERSION").unwrap_or_else(|_| "3".to_owned())
-}
-
-/// The cluster version of this release.
-const NEWER_VERSION: &str = "6";
+/// The cluster version of both releases.
+const VERSION: &str = "6";
 
 /// Number of writes that must be acknowledged between two steps.
 const WRITES_PER_STEP: usize = 20;
@@ -55,7 +47,7 @@ async fn hand_around(trial: &Trial) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_are_upgraded_one_at_a_time_and_may_go_back_until_all_are() {
+async fn members_are_upgraded_one_at_a_time_and_may_go_back() {
     let root = tempfile::tempdir().unwrap();
     let (older, newer) = (older(), Tuning::default());
     let trial = Trial::begin(root.path(), 3, &older).await;
@@ -69,36 +61,31 @@ async fn members_are_upgraded_one_at_a_time_and_may_go_back_until_all_are() {
     hand_around(&trial).await;
     exchange(&trial, second, &older).await;
     exchange(&trial, second, &newer).await;
-    // While it is down, nobody knows with which release it will return.
-    exchange(&trial, third, &older).await;
-    for at in [first, second] {
-        assert_eq!(trial.member(at).must("version").await, older_version());
-    }
     exchange(&trial, third, &newer).await;
     for at in [first, second, third] {
-        let member = trial.member(at);
-        let version = async || member.must("version").await == NEWER_VERSION;
-        eventually("all members speak the new version", version).await;
+        assert_eq!(trial.member(at).must("version").await, VERSION);
     }
 
     for at in [first, second] {
-        // One member has the version in its state, the other may have it only in its log.
+        // One member has all entries in its state, the other has to replay its log.
         match at == first {
             true => trial.member(at).stop().await,
             false => trial.member(at).kill().await,
         }
-        if older_version() == NEWER_VERSION {
-            // No format has changed, so a downgrade stays possible.
-            trial.start(at, &older).must("ready").await;
-            continue;
-        }
-        let refused = trial.start(at, &older);
-        eventually("the older release ends", async || refused.ended().await.is_some()).await;
-        let named = async || refused.complaints().contains(" reads ");
-        eventually("it says what there is and what it reads", named).await;
-        trial.start(at, &newer).must("ready").await;
+        trial.start(at, &older).must("ready").await;
     }
     trial.rest(writers).await;
     println!("{}", trial.tally());
     trial.verify().await;
+}
+
+#[tokio::test]
+async fn a_member_that_is_pinned_to_an_unsupported_version_does_not_start() {
+    let root = tempfile::tempdir().unwrap();
+    let environment = vec![("QUORATE_CLUSTER_VERSION", "5".to_owned())];
+    let pinned = Tuning { environment, ..Tuning::default() };
+    let member = Process::start(root.path(), 1, &unused_loopback(1).unwrap(), &pinned);
+    assert!(!eventually("it ends", async || member.ended().await).await.success());
+    let advises = async || member.complaints().contains("unset the variable, or set it to 6");
+    eventually("it says what to do", advises).await;
 }

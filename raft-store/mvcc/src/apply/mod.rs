@@ -16,6 +16,7 @@ pub(crate) mod invariants;
 mod lease;
 mod reading;
 mod request;
+mod speculation;
 #[cfg(test)]
 mod tests;
 mod txn;
@@ -25,18 +26,18 @@ pub use growth::Growth;
 pub(crate) use growth::growth;
 pub(crate) use lease::attached;
 pub(crate) use reading::read_txn;
+pub(crate) use speculation::Speculation;
 
 use crate::auth::AuthEffects;
 use crate::codec::{LonePut, Messages};
 use crate::db::meta::Meta;
 use crate::db::{Batch, Family};
-use crate::digest_log::ComputedEntry;
 use crate::index::Index;
 use crate::layout::{Change, Head};
-use crate::legacy;
 use crate::overlay::Overlay;
 use crate::read::Keyspace;
-use crate::{ApplyEntry, Command, Digest, EntryKind, Error, LeaseChange, Machines, Outcome, Reply};
+use crate::replay::{ComputedEntry, Recorder};
+use crate::{ApplyEntry, Command, EntryKind, Error, LeaseChange, Machines, Outcome, Reply};
 use bytes::Bytes;
 use quorate_auth::AuthState;
 use quorate_store::Event;
@@ -77,30 +78,14 @@ pub(crate) struct Written {
 /// Applies entries to a state that stands at `meta` and has the users and roles of `auth`. Changes
 /// are collected for watchers only if `watched` is true.
 pub(crate) fn apply<'a>(
-    Keyspace { view, index }: Keyspace<'a>,
+    keyspace: Keyspace<'a>,
     meta: Meta,
     auth: Arc<AuthState>,
     entries: Vec<ApplyEntry>,
     machines: &'a Machines,
     watched: bool,
 ) -> Result<Effects, Error> {
-    let mut machine = Machine {
-        state: Overlay::new(view),
-        index: index.clone(),
-        written: Vec::new(),
-        meta,
-        machines,
-        revisions: Vec::new(),
-        leases: Vec::new(),
-        auth,
-        auth_effects: AuthEffects::default(),
-        entry: Position::default(),
-        outdated: 0,
-        digest: None,
-        unreadable: None,
-        computed: Vec::new(),
-        watched,
-    };
+    let mut machine = Machine { watched, ..Machine::new(keyspace, meta, auth, machines) };
     let outcomes =
         entries.into_iter().map(|entry| machine.entry(entry)).collect::<Result<_, _>>()?;
     let (key, value) = machine.meta.encode(machine.index.record());
@@ -116,7 +101,7 @@ pub(crate) fn apply<'a>(
         leases: machine.leases,
         auth: machine.auth_effects,
         outdated: machine.outdated,
-        computed: machine.computed,
+        computed: machine.recorder.into_entries(),
     })
 }
 
@@ -139,27 +124,37 @@ struct Machine<'a> {
     auth_effects: AuthEffects,
     entry: Position,
     outdated: u64,
-    /// That of the entry that is being applied, so far.
-    digest: Option<Digest>,
-    /// The first thing that a machine could not read in that entry.
-    unreadable: Option<String>,
-    computed: Vec<ComputedEntry>,
+    recorder: Recorder,
     watched: bool,
 }
 
-impl Machine<'_> {
+impl<'a> Machine<'a> {
+    fn new(
+        Keyspace { view, index }: Keyspace<'a>,
+        meta: Meta,
+        auth: Arc<AuthState>,
+        machines: &'a Machines,
+    ) -> Self {
+        Self {
+            state: Overlay::new(view),
+            index: index.clone(),
+            written: Vec::new(),
+            meta,
+            machines,
+            revisions: Vec::new(),
+            leases: Vec::new(),
+            auth,
+            auth_effects: AuthEffects::default(),
+            entry: Position::default(),
+            outdated: 0,
+            recorder: Recorder::default(),
+            watched: false,
+        }
+    }
+
     /// The keys, with the changes made so far.
     fn keyspace(&self) -> Keyspace<'_> {
         Keyspace { view: &self.state, index: &self.index }
-    }
-
-    fn begin_version(&mut self, version: u8) {
-        let has_legacy = legacy::is_kept(&self.meta) && self.meta.revision > Revision(1);
-        let (key, layout) = self.meta.begin_version(version);
-        self.state.put(Family::Meta, key, layout);
-        if has_legacy && !legacy::is_kept(&self.meta) {
-            legacy::FAMILIES.into_iter().for_each(|family| self.state.batch.clear(family));
-        }
     }
 
     fn entry(&mut self, entry: ApplyEntry) -> Result<Option<Outcome>, Error> {
@@ -181,7 +176,7 @@ impl Machine<'_> {
                 let messages = Messages::of(bytes.clone())
                     .map_err(|source| Error::Command { index: entry.index, source })?;
                 if version > self.meta.version {
-                    self.begin_version(version);
+                    self.meta.begin_version(version);
                 }
                 let outcome = match messages {
                     Messages::One(message) => self.message(message)?,
@@ -192,15 +187,7 @@ impl Machine<'_> {
                     Messages::Effects(_) if self.meta.is_corrupt() => alarm::corrupt(),
                     Messages::Effects(effects) => Ok(Reply::Batch(self.effects(effects)?)),
                 };
-                if let Some(digest) = self.digest.take() {
-                    self.computed.push(ComputedEntry {
-                        index: entry.index,
-                        term: entry.term,
-                        digest,
-                        commands: bytes,
-                        unreadable: self.unreadable.take(),
-                    });
-                }
+                self.recorder.end_entry(entry.index, entry.term, bytes);
                 Ok(Some(outcome))
             }
         }
@@ -232,7 +219,7 @@ impl Machine<'_> {
             Command::LeaseRevoke { ids } => self.lease_revoke(&ids),
             Command::LeaseCheckpoint { remaining } => self.lease_checkpoint(&remaining),
             Command::Alarm { raise, alarm } => Ok(self.alarm(raise, alarm)),
-            Command::Custom { machine, body } => self.custom(&machine, body),
+            Command::Custom { machine, body } => self.replay_command(&machine, body),
             Command::Auth(change) => Ok(self.change_auth(&change)),
             Command::OnBehalf { caller, command } => self.on_behalf(&caller, *command),
             Command::Batch(commands) => {

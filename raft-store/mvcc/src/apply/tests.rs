@@ -4,8 +4,8 @@
 use crate::db::meta::Meta;
 use crate::db::{Batch, Family, StateDb, Step};
 use crate::{
-    Alarm, AlarmKind, ApplyEntry, Command, EntryKind, Error, FIRST_RELEASE, LeaseChange,
-    LeaseUpdate, MemoryDb, Mvcc, Options, Outcome, Reply, StoredLease, begin_version, encode_batch,
+    Alarm, AlarmKind, ApplyEntry, Command, EntryKind, Error, LeaseChange, LeaseUpdate, MemoryDb,
+    Mvcc, Options, Outcome, Reply, StoredLease, begin_version, encode_batch,
 };
 use bytes::Bytes;
 use quorate_store::{
@@ -118,7 +118,7 @@ fn a_command_that_cannot_be_read_stops_the_member_and_changes_nothing() {
     assert!(matches!(error, Error::Command { index: LogIndex(2), .. }), "{error}");
     assert_eq!(bench.mvcc.revision(), Revision(1));
     assert_eq!(bench.mvcc.applied().index, None);
-    assert_eq!(bench.size(Family::Cur), 0);
+    assert_eq!(bench.size(Family::Rev), 0);
 }
 
 #[test]
@@ -126,11 +126,11 @@ fn a_version_begins_with_its_first_command_and_keeps_older_programs_away() {
     let mut bench = Bench::new();
     bench.put("k", "v");
     let layout = |bench: &Bench| bench.db.view().value(Family::Meta, b"format").unwrap().unwrap();
-    assert_eq!((bench.mvcc.version(), &*layout(&bench)), (FIRST_RELEASE, &b"2"[..]));
+    assert_eq!((bench.mvcc.version(), &*layout(&bench)), (5, &b"3"[..]));
     // As a leader proposes it: in a batch with other commands.
     let put = Command::Txn(Txn::put("l", "w")).encode().unwrap();
     let entry = ApplyEntry {
-        kind: EntryKind::Command(encode_batch(&[], &[begin_version(4), put]).unwrap()),
+        kind: EntryKind::Command(encode_batch(&[], &[begin_version(6), put]).unwrap()),
         ..bench.entry(&Command::Batch(Vec::new()))
     };
     let outcome = bench.mvcc.apply(vec![entry]).unwrap().remove(0).unwrap();
@@ -139,7 +139,7 @@ fn a_version_begins_with_its_first_command_and_keeps_older_programs_away() {
     assert_eq!(bench.mvcc.revision(), Revision(3), "only the put counts");
     bench.put("m", "written as ever");
     let reopened = Mvcc::open(Arc::clone(&bench.db) as _, Options::default()).unwrap();
-    assert_eq!((reopened.version(), &*layout(&bench)), (4, &b"3"[..]));
+    assert_eq!((reopened.version(), &*layout(&bench)), (6, &b"3"[..]));
 }
 
 #[test]
@@ -290,8 +290,6 @@ fn compaction_frees_everything_unreadable_however_small_its_steps() {
         }
         // Of `kept` its value; of `gone` its last deletion and, for watchers, the value before it.
         assert_eq!(bench.size(Family::Rev), 3, "step {compaction_step}");
-        assert_eq!(bench.size(Family::Idx), 3);
-        assert_eq!(bench.size(Family::Cur), 1);
     }
 }
 
@@ -324,7 +322,7 @@ fn revoking_several_leases_takes_one_revision_and_ignores_unknown_ones() {
     let left = StoredLease { id: LeaseId(3), ttl_seconds: 10, remaining_seconds: 0 };
     assert_eq!(bench.mvcc.leases().unwrap(), [left]);
     assert_eq!(bench.mvcc.lease(LeaseId(1)).unwrap(), None);
-    assert_eq!(bench.size(Family::Cur), 0);
+    assert_eq!(bench.mvcc.key_count(), 0);
     assert_eq!(bench.size(Family::Lease), 1, "no attachment is left");
     let single = bench.run(Command::LeaseRevoke { ids: vec![LeaseId(9)] });
     assert_eq!(single, Err(Refusal::LeaseNotFound(LeaseId(9))));
@@ -408,9 +406,7 @@ fn sweeping_apart_from_entries_leaves_the_same_state() {
     assert_eq!(steps, 5, "17 changes were overwritten before the compacted revision");
     assert!(!apart.mvcc.sweep(4).unwrap());
     assert_eq!(apart.mvcc.applied(), before);
-    for family in [Family::Rev, Family::Idx, Family::Cur] {
-        assert_eq!(apart.size(family), with_entries.size(family), "{family:?}");
-    }
+    assert_eq!(apart.size(Family::Rev), with_entries.size(Family::Rev));
     let hash = |bench: &Bench| bench.mvcc.hash_kv(Revision::NONE).unwrap();
     assert_eq!(hash(&apart), hash(&with_entries));
 }

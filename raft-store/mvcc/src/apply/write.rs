@@ -1,13 +1,13 @@
 //! Writing keys: a put or a deletion goes to the history, the index and the keys of leases.
 
 use super::{Machine, Written};
+use crate::Error;
 use crate::db::Family;
 use crate::layout::{
     Change, Head, attachment_key, decode_kv, encode_kv, encode_tombstone, rev_key,
 };
 use crate::read::Keyspace;
 use crate::write_id::MACHINE_PREFIX;
-use crate::{Digest, Error, legacy};
 use bytes::Bytes;
 use quorate_seams::bug;
 use quorate_store::{Event, KeyValue, PutOp};
@@ -156,16 +156,11 @@ impl<'m, 'a> Writer<'m, 'a> {
         value: &[u8],
         stored: Bytes,
     ) {
-        let Machine { state, index, written, meta, digest, .. } = &mut *self.machine;
+        let Machine { state, index, written, meta, recorder, .. } = &mut *self.machine;
         let rev = rev_key(head.change, head.tombstone);
-        if let Some(Digest { checksum, .. }) = digest {
-            *checksum = crc32c::crc32c_append(crc32c::crc32c_append(*checksum, &rev), &stored);
-        }
+        recorder.change(&rev, &stored);
         if key.starts_with(MACHINE_PREFIX.as_bytes()) {
             meta.record_machine_write(head.change.main);
-        }
-        if legacy::is_kept(meta) {
-            legacy::record(&mut state.batch, &key, (before, head), &stored);
         }
         state.batch.append(Family::Rev, rev, Some(stored));
         let is_in_index = index.push(&key, head, value);

@@ -11,7 +11,7 @@ use prost::Message;
 /// Room for the version, and the tag and length of one field.
 const HEAD_BYTES: usize = 12;
 
-/// A command for a [`crate::LeaderMachine`]. It never enters the log.
+/// A command for a [`crate::Machine`], on its way to the leader. It never enters the log.
 ///
 /// It is encoded as the version, the machine's name as a field, a byte that is 1 if the sender's
 /// state is full, and then the body.
@@ -115,8 +115,7 @@ impl EffectsMessage {
 
     /// Decodes the content of a log entry; `None` if it has no effects.
     pub(super) fn from_entry(entry: &Bytes) -> Result<Option<Self>, CodecError> {
-        let has_effects = entry.starts_with(&[EFFECTS, EFFECTS_TAG << 3 | LENGTH_DELIMITED]);
-        if !has_effects || !super::is_supported(EFFECTS) {
+        if !entry.starts_with(&[EFFECTS, EFFECTS_TAG << 3 | LENGTH_DELIMITED]) {
             return Ok(None);
         }
         let message = take_field(&mut entry.slice(1..), EFFECTS_TAG);

@@ -49,7 +49,7 @@ impl From<&Error> for FailureMessage {
             Error::Fenced { written, current } => unsigned(FENCED, [written.0, current.0]),
             Error::NotLeader { leader: Some(leader) } => unsigned(NOT_LEADER, [leader.0]),
             Error::NotLeader { leader: None } => unsigned(NOT_LEADER, []),
-            Error::Unavailable { reason, certainty } => {
+            Error::Unavailable { reason, certainty, .. } => {
                 text(UNAVAILABLE, reason, *certainty == Certainty::Unknown)
             }
             Error::Timeout => signed(TIMEOUT, []),
@@ -109,7 +109,7 @@ impl TryFrom<FailureMessage> for Error {
             (UNAVAILABLE, [], []) => {
                 let certainty =
                     if unknown_outcome { Certainty::Unknown } else { Certainty::DefinitelyNot };
-                Self::Unavailable { reason: text, certainty }
+                Self::decode_unavailable(text, certainty)
             }
             (TIMEOUT, [], []) => Self::Timeout,
             (FATAL, [], []) => Self::Fatal { reason: text },

@@ -259,7 +259,8 @@ fn error() -> impl Strategy<Value = Error> {
         }),
         option::of(any::<u64>())
             .prop_map(|leader| Error::NotLeader { leader: leader.map(MemberId) }),
-        (".*", certainty).prop_map(|(reason, certainty)| Error::Unavailable { reason, certainty }),
+        (".*", certainty)
+            .prop_map(|(reason, certainty)| Error::decode_unavailable(reason, certainty)),
         Just(Error::Timeout),
         ".*".prop_map(|reason| Error::Fatal { reason }),
     ]

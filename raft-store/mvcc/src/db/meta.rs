@@ -1,28 +1,26 @@
 //! Metadata about the whole state, written with every batch.
 //!
 //! Stored under the key `state` of the family `meta`. The keys `format` and `cluster` next to it
-//! are written when the state is created; `format` changes once more when the cluster version first
-//! rises.
+//! are written when the state is created.
 
 use crate::codec::AlarmMessage;
 use crate::db::{Batch, Family, View};
 use crate::layout::damaged;
-use crate::version::EFFECTS;
+use crate::version::{EFFECTS, INITIAL};
 use crate::write_id::WriteId;
-use crate::{Alarm, AlarmKind, Applied, Error, FIRST_RELEASE, supported_version};
+use crate::{Alarm, AlarmKind, Applied, Error, supported_version};
 use bytes::Bytes;
 use prost::Message;
 use quorate_types::{ClusterId, LogIndex, Revision, Term};
 use std::collections::BTreeSet;
 
 pub(crate) const STATE: &[u8] = b"state";
-const FORMAT: &[u8] = b"format";
+pub(super) const FORMAT: &[u8] = b"format";
 const CLUSTER: &[u8] = b"cluster";
 /// Layout of all families. In layout 1, the index could hold only one change of a key per revision.
-const LAYOUT: &[u8] = b"2";
-/// The same layout in a cluster whose version is newer than that of the first release. That release
-/// does not know cluster versions, but refuses an unknown layout.
-const VERSIONED: &[u8] = b"3";
+const LAYOUT: &[u8] = b"3";
+/// The same layout as release 0.1.0 marks it, which knows no cluster versions and refuses [`LAYOUT`].
+pub(super) const UNVERSIONED_LAYOUT: &[u8] = b"2";
 
 /// Metadata of the state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +47,7 @@ impl Default for Meta {
             compacted: Revision::NONE,
             requests: 0,
             alarms: BTreeSet::new(),
-            version: FIRST_RELEASE,
+            version: INITIAL,
             machine_write: WriteId::default(),
         }
     }
@@ -73,9 +71,7 @@ pub(crate) struct IndexRecord {
 
 impl IndexRecord {
     pub(crate) fn load(view: &dyn View) -> Result<Option<Self>, Error> {
-        let bytes = view.value(Family::Meta, STATE)?.unwrap_or_default();
-        let message = MetaMessage::decode(bytes);
-        Ok(message.map_err(|_| damaged("the applied state", STATE))?.key_index)
+        Ok(MetaMessage::load(view)?.and_then(|message| message.key_index))
     }
 }
 
@@ -91,18 +87,34 @@ struct MetaMessage {
     revision: i64,
     #[prost(int64, tag = "5")]
     compacted: i64,
-    // In 6 and 7, earlier releases record how far they have swept. Without them, they begin anew.
+    // Old states have the tags 6 and 7, which must not be used again.
     #[prost(uint64, tag = "8")]
     requests: u64,
     #[prost(message, repeated, tag = "9")]
     alarms: Vec<AlarmMessage>,
-    /// 0 for the version of the first release.
+    /// 0 in a state of release 0.1.0.
     #[prost(uint32, tag = "10")]
     version: u32,
     #[prost(message, optional, tag = "14")]
     key_index: Option<IndexRecord>,
     #[prost(message, optional, tag = "15")]
     machine_write: Option<WriteId>,
+}
+
+impl MetaMessage {
+    fn load(view: &dyn View) -> Result<Option<Self>, Error> {
+        let decode = |bytes| Self::decode(bytes).map_err(|_| damaged("the applied state", STATE));
+        view.value(Family::Meta, STATE)?.map(decode).transpose()
+    }
+
+    fn cluster_version(&self) -> u8 {
+        u8::try_from(self.version).unwrap_or(u8::MAX)
+    }
+}
+
+/// The cluster version as it is stored; `None` if nothing was written yet.
+pub(super) fn stored_version(view: &dyn View) -> Result<Option<u8>, Error> {
+    Ok(MetaMessage::load(view)?.map(|message| message.cluster_version()))
 }
 
 impl Meta {
@@ -112,12 +124,11 @@ impl Meta {
     /// The metadata is damaged, or belongs to a cluster whose version this program does not
     /// support.
     pub(crate) fn load(view: &dyn View) -> Result<Self, Error> {
-        let Some(bytes) = view.value(Family::Meta, STATE)? else { return Ok(Self::default()) };
-        let broken = || damaged("the applied state", STATE);
-        let message = MetaMessage::decode(bytes).map_err(|_| broken())?;
+        let Some(message) = MetaMessage::load(view)? else { return Ok(Self::default()) };
+        let version = message.cluster_version().max(INITIAL);
         let alarms = message.alarms.into_iter().map(Alarm::try_from);
-        let alarms = alarms.collect::<Result<_, _>>().map_err(|_| broken())?;
-        let version = u8::try_from(message.version).unwrap_or(u8::MAX).max(FIRST_RELEASE);
+        let alarms =
+            alarms.collect::<Result<_, _>>().map_err(|_| damaged("the applied state", STATE))?;
         if version > supported_version() {
             return Err(Error::Format {
                 path: "state database".into(),
@@ -140,12 +151,10 @@ impl Meta {
         })
     }
 
-    /// Sets the cluster version. Returns the layout mark to be written with it, which keeps older
-    /// programs from opening the state.
-    pub(crate) fn begin_version(&mut self, version: u8) -> (&'static [u8], Bytes) {
+    /// Sets the cluster version.
+    pub(crate) fn begin_version(&mut self, version: u8) {
         self.version = version;
         self.record_machine_write(self.revision);
-        (FORMAT, Bytes::from_static(VERSIONED))
     }
 
     /// Whether members were found to differ.
@@ -175,11 +184,20 @@ impl Meta {
             compacted: self.compacted.0,
             requests: self.requests,
             alarms: self.alarms.iter().map(AlarmMessage::from).collect(),
-            version: if self.version > FIRST_RELEASE { self.version.into() } else { 0 },
+            version: self.version.into(),
             key_index: Some(key_index),
             machine_write: (self.version >= EFFECTS).then_some(self.machine_write),
         };
         (STATE.to_vec(), message.encode_to_vec().into())
+    }
+
+    /// The writes that store this metadata with the present layout mark.
+    pub(crate) fn to_batch(&self, key_index: IndexRecord) -> Batch {
+        let mut batch = Batch::default();
+        let (key, value) = self.encode(key_index);
+        batch.put(Family::Meta, key, value);
+        batch.put(Family::Meta, FORMAT, LAYOUT);
+        batch
     }
 }
 
@@ -192,12 +210,12 @@ pub(crate) fn identify(view: &dyn View, cluster: Option<ClusterId>) -> Result<Ba
     let mut batch = Batch::default();
     match view.value(Family::Meta, FORMAT)? {
         None => batch.put(Family::Meta, FORMAT, LAYOUT),
-        Some(layout) if layout == LAYOUT || layout == VERSIONED => {}
+        Some(layout) if layout == LAYOUT || layout == UNVERSIONED_LAYOUT => {}
         Some(layout) => {
             return Err(Error::Format {
                 path: "state database".into(),
                 found: format!("has layout {:?}", String::from_utf8_lossy(&layout)),
-                expected: String::from_utf8_lossy(VERSIONED).into(),
+                expected: String::from_utf8_lossy(LAYOUT).into(),
             });
         }
     }
@@ -218,9 +236,7 @@ pub(crate) fn identify(view: &dyn View, cluster: Option<ClusterId>) -> Result<Ba
 /// The writes that set the metadata to `meta` and assign the state to a cluster, regardless of its
 /// previous one.
 pub(crate) fn bootstrap_batch(meta: &Meta, key_index: IndexRecord, cluster: ClusterId) -> Batch {
-    let mut batch = Batch::default();
-    let (key, value) = meta.encode(key_index);
-    batch.put(Family::Meta, key, value);
+    let mut batch = meta.to_batch(key_index);
     batch.put(Family::Meta, CLUSTER, cluster.0.to_be_bytes().to_vec());
     batch
 }

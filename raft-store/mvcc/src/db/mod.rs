@@ -15,6 +15,7 @@ mod free;
 mod inspect;
 mod memory;
 pub(crate) mod meta;
+pub(crate) mod migration;
 #[cfg(feature = "rocks")]
 mod readable;
 #[cfg(feature = "rocks")]
@@ -51,9 +52,9 @@ use std::sync::Arc;
 pub enum Family {
     /// Revision key to key-value bytes, both as in etcd: the history in chronological order.
     Rev,
-    /// User key to its latest live value, for earlier releases; empty from cluster version 5 on.
+    /// Empty once the state is opened. Before cluster version 5: user key to its latest live value.
     Cur,
-    /// User key and inverted revision to a pointer into the history; likewise.
+    /// Empty likewise. Before: user key and inverted revision to a pointer into the history.
     Idx,
     /// Leases and the keys attached to them.
     Lease,

@@ -6,7 +6,7 @@ use crate::index::Index;
 use crate::layout::{
     Change, attachment_key, decode_head, decode_kv, encode_lease, lease_key, parse_rev_key,
 };
-use crate::{LoadError, Mvcc, StoredLease, legacy, supported_version};
+use crate::{LoadError, Mvcc, StoredLease, supported_version};
 use bytes::Bytes;
 use quorate_types::{LeaseId, Revision};
 use std::collections::BTreeSet;
@@ -32,7 +32,7 @@ pub struct Loader<'a> {
     pub(super) state: &'a Mvcc,
     leases: BTreeSet<LeaseId>,
     pub(super) last: Option<Change>,
-    pub(super) pending: Batch,
+    pending: Batch,
     pub(super) index: Index,
     pub(super) meta: Meta,
     loaded: Loaded,
@@ -48,16 +48,13 @@ impl Mvcc {
         if self.revision() > Revision(1) || self.applied().index.is_some() {
             return Err(LoadError::NotEmpty);
         }
-        let (mut meta, mut pending) = (Meta::default(), Batch::default());
-        if supported_version() > meta.version {
-            let (key, layout) = meta.begin_version(supported_version());
-            pending.put(Family::Meta, key, layout);
-        }
+        let mut meta = Meta::default();
+        meta.begin_version(supported_version());
         Ok(Loader {
             state: self,
             leases: BTreeSet::new(),
             last: None,
-            pending,
+            pending: Batch::default(),
             index: Index::default(),
             meta,
             loaded: Loaded { revision: Revision(1), ..Loaded::default() },
@@ -118,9 +115,6 @@ impl Loader<'_> {
         }
         if !head.tombstone && self.leases.contains(&head.lease) {
             self.pending.put(Family::Lease, attachment_key(head.lease, &kv.key), Bytes::new());
-        }
-        if legacy::is_kept(&self.meta) {
-            legacy::record(&mut self.pending, &kv.key, (before, head), value);
         }
         self.pending.append(Family::Rev, key.to_vec(), Some(stored));
         self.index.push(&kv.key, head, &kv.value);

@@ -7,7 +7,7 @@ use super::Loader;
 use crate::db::meta::{IndexRecord, Meta, STATE, identify};
 use crate::db::{Batch, Family, Found, Readable, has_diverged};
 use crate::layout::{Change, damaged, decode_lease, parse_lease_key, parse_rev_key};
-use crate::{Applied, Error, FIRST_RELEASE, LoadError, Loss, Mvcc};
+use crate::{Applied, Error, LoadError, Loss, Mvcc};
 use quorate_types::{LogIndex, Revision};
 use std::path::Path;
 
@@ -98,10 +98,6 @@ impl Loader<'_> {
         identify(&*view, None)?;
         if view.value(Family::Meta, STATE)?.is_some() {
             self.meta = Meta::load(&*view)?;
-        }
-        if self.meta.version == FIRST_RELEASE {
-            // Without the mark that would keep the first release out.
-            self.pending = Batch::default();
         }
         IndexRecord::load(&*view)
     }

@@ -12,11 +12,11 @@ use crate::apply::{Written, invariants};
 use crate::auth::AuthEffects;
 use crate::db::meta::Meta;
 use crate::db::{Batch, View};
-use crate::digest_log::ComputedEntry;
 use crate::index::Index;
 use crate::overlay::Over;
 use crate::read::Keyspace;
-use crate::{ApplyEntry, Digest, Error, LeaseChange, Outcome, apply};
+use crate::replay::ComputedEntry;
+use crate::{ApplyEntry, Error, LeaseChange, Outcome, apply};
 use quorate_auth::AuthState;
 use quorate_seams::bug;
 use quorate_store::Event;
@@ -71,15 +71,6 @@ pub struct Prepared {
     outdated: u64,
     announcement: Announcement,
     computed: Vec<ComputedEntry>,
-}
-
-impl Prepared {
-    /// The digest of the last entry, if that has a command for a [`crate::Machine`].
-    #[must_use]
-    pub fn digest(&self) -> Option<Digest> {
-        let last = self.computed.last()?;
-        (Some(last.index) == self.ahead.meta.applied.index).then_some(last.digest)
-    }
 }
 
 /// Changes that readers see already and watchers have not been notified of; see

@@ -6,9 +6,9 @@
 //! deletion goes no earlier than what it deleted, so no crash can bring a key back.
 
 use super::Mvcc;
+use crate::Error;
 use crate::db::{Batch, Family};
 use crate::layout::rev_key;
-use crate::{Error, legacy};
 use quorate_seams::bug;
 
 impl Mvcc {
@@ -39,9 +39,6 @@ impl Mvcc {
             let live = if bug("mvcc-compacts-what-is-live") { now.index.get(key) } else { None };
             let head = live.unwrap_or(head);
             removed.push((head.change, head.tombstone));
-            if legacy::is_kept(&now.meta) {
-                legacy::forget(&mut batch, key, head.change);
-            }
         });
         removed.sort_unstable();
         removed.dedup();

@@ -125,7 +125,7 @@ impl WatchSet {
             Ok(joined) => joined,
             Err(refusal) => return self.ready.push_back(alone(number, Err(refusal))),
         };
-        let request = WatchRequest { from, bell: None, ..request };
+        let request = WatchRequest { from, progress_requester: None, ..request };
         self.numbers.insert(number, id);
         self.groups.insert(id, Box::new(Group { numbers: [number].into(), request, due: None }));
         self.round = None;

@@ -31,7 +31,8 @@ fn requested(mut requests: Receiver<u64>) -> Requested {
 
 impl Watcher {
     pub(crate) fn new(mut set: WatchSet, request: WatchRequest) -> Self {
-        let requested = request.bell.as_ref().map(|requester| requested(requester.listen()));
+        let requested =
+            request.progress_requester.as_ref().map(|requester| requested(requester.listen()));
         set.add(ONLY, request);
         Self { set: Some(set), ready: VecDeque::new(), requested }
     }

@@ -22,7 +22,7 @@ fn open(db: &Arc<TestDb>) -> Arc<Mvcc> {
 fn filled(keys: usize, changes: usize) -> Arc<TestDb> {
     let db = Arc::default();
     let mvcc = open(&db);
-    raise_version(&mvcc, 5);
+    raise_version(&mvcc, 6);
     apply(&mvcc, &(0..keys * changes).map(|at| put(&key(at % keys), "v")).collect::<Vec<_>>());
     db
 }

@@ -82,7 +82,7 @@ fn damage_that_a_background_compaction_has_found_is_reported() {
 fn a_scrub_finds_damage_in_a_block_that_is_cached() {
     let dir = tempfile::tempdir().unwrap();
     let mvcc = open(dir.path());
-    crate::script::raise_version(&mvcc, 5);
+    crate::script::raise_version(&mvcc, 6);
     apply(&mvcc, &[large("a", 1)]);
     mvcc.flush().unwrap();
     drop(mvcc);

@@ -60,7 +60,7 @@ fn a_scrub_heals_the_device_from_the_page_cache() {
 fn defragmenting_fails_while_the_disk_has_no_room_for_it() {
     let Some(device) = Device::mount() else { return };
     let mvcc = open(&device.path("disk/state"));
-    raise_version(&mvcc, 5);
+    raise_version(&mvcc, 6);
     for seed in 0..150 {
         apply(&mvcc, &[large(&(seed / 2).to_string(), seed)]);
     }

@@ -67,9 +67,7 @@ impl Leader {
         let db = Arc::new(MemoryDb::new());
         let machines = Machines::default().with(Arc::new(Set));
         let state = Mvcc::open(db.clone(), Options { machines, ..Options::default() }).unwrap();
-        assert!(!state.runs_on_leader("set"));
         raise_version(&state, 6);
-        assert!(state.runs_on_leader("set"));
         Self { db, state, evaluator: Evaluator::new(7) }
     }
 
@@ -110,6 +108,19 @@ fn effects_in_flight_are_seen_and_apply_after_a_restart_without_the_machine() {
     leader.state = Mvcc::open(leader.db.clone(), Options::default()).unwrap();
     assert_eq!(leader.commit(&second), [Ok("ab".into()), Ok("b".into())]);
     assert_eq!(leader.commit(&second), [], "effects apply once");
+}
+
+#[test]
+fn commands_before_cluster_version_6_raise_it_and_run_again() {
+    let mut leader = Leader::new();
+    let options = Options { machines: leader.state.machines().clone(), ..Options::default() };
+    leader.state = Mvcc::open(Arc::new(MemoryDb::new()), options).unwrap();
+    apply(&leader.state, &[put("/quorate/machines/set/a", "")]);
+    let early = leader.evaluate(&["?"]);
+    assert!(!early.is_read_only());
+    assert_eq!((leader.commit(&early), leader.state.version()), (vec![], 6));
+    let again = leader.evaluate(&["+b"]);
+    assert_eq!(leader.commit(&again), [Ok("a".into())]);
 }
 
 #[test]

@@ -62,7 +62,7 @@ fn a_reader_that_has_begun_finishes_on_the_replaced_state() {
     let db = RocksDb::open(&dir.path().join("target"), RocksOptions::default()).unwrap();
     let held = db.view();
     db.replace(&received, &mut |_| Ok(())).unwrap();
-    let first = |view: &dyn View| view.value(Family::Cur, b"k0").unwrap();
+    let first = |view: &dyn View| view.value(Family::Meta, b"state").unwrap();
     assert!(first(&*held).is_none(), "as it was");
     assert!(first(&*db.view()).is_some(), "as it is now");
 }

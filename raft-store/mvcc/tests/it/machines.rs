@@ -1,13 +1,14 @@
-//! Machines that panic, and reads of machines that fail.
+//! Raw machines, on the leader and in the log: commands that panic, and reads that fail.
 
 use crate::script::{apply, entries, put};
 use crate::test_db::TestDb;
 use bytes::Bytes;
 use quorate_mvcc::{
-    Command, Machine, MachineEffects, MachineError, MachineView, Machines, Mvcc, Options, Reply,
+    ApplyEntry, Command, EntryKind, LeaderCommand, Machine, MachineEffects, MachineError,
+    MachineView, Machines, Mvcc, Options, Outcome, Reply,
 };
 use quorate_store::{Error as Refusal, Op, RangeRequest, Txn};
-use quorate_types::{LogIndex, Revision};
+use quorate_types::{LogIndex, Revision, Term};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -46,6 +47,45 @@ fn faulty() -> Arc<Mvcc> {
 
 fn careless(what: &'static str) -> Command {
     Command::Custom { machine: "careless".to_owned(), body: what.into() }
+}
+
+/// Runs commands as a leader does, and applies their entry to a member without the machine.
+fn on_leader(leader: &Mvcc, follower: &Mvcc, commands: &[Bytes]) -> Vec<Outcome> {
+    let (index, term) = (LogIndex(leader.applied().index.unwrap().0 + 1), Term(1));
+    let batch = leader.evaluate_raw((index, term), &mut commands.iter().map(|it| &it[..])).unwrap();
+    let entry = ApplyEntry { index, term, kind: EntryKind::Command(batch.entry().clone()) };
+    let Some(Ok(Reply::Batch(applied))) = follower.apply(vec![entry]).unwrap().remove(0) else {
+        panic!("the entry is no batch");
+    };
+    batch.outcomes(applied).collect()
+}
+
+#[test]
+fn commands_on_the_leader_see_each_other_and_fail_alone() {
+    let (leader, follower) =
+        (faulty(), Mvcc::open(Arc::new(TestDb::default()), Options::default()).unwrap());
+    apply(&follower, &["a", "b"].map(|key| put(key, "")));
+    for state in [&leader, &follower] {
+        apply(state, &[put("k", "1")]);
+    }
+    let command = |what: &str| LeaderCommand::encode("careless", what.as_bytes());
+    let when_full = LeaderCommand::encode_when_full("careless", b"k");
+    let commands = [
+        command("k"),
+        command("panic"),
+        when_full,
+        command("copy"),
+        command("ignore"),
+        command("k"),
+    ];
+    let done = |revision| Ok(Reply::Custom { revision: Revision(revision), answer: "1".into() });
+    let outcomes = on_leader(&leader, &follower, &commands);
+    let [first, panicked, full, second, unread] = &outcomes[..] else { panic!("{outcomes:?}") };
+    assert_eq!([first, full, second], [&done(5), &Err(Refusal::NoSpace), &done(6)]);
+    assert!(matches!(panicked, Err(Refusal::Refused { .. })), "{panicked:?}");
+    assert!(matches!(unread, Err(Refusal::Fatal { .. })), "{unread:?}");
+    assert_eq!(follower.range(&RangeRequest::key("copy")).unwrap().kvs[0].version, 2);
+    assert_eq!(leader.revision(), Revision(4), "running commands changes nothing");
 }
 
 #[test]

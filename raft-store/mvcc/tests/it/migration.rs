@@ -1,4 +1,4 @@
-//! From the layout of cluster version 4 to that of 5, and states that earlier releases must read.
+//! From the layout of cluster version 4 to the present one.
 //!
 //! `0.2.0.tar.gz` has the state that the store of release 0.2.0 made of [`script`]. The two alphas
 //! have the same layout; the data of 0.1.0 is in the tests of `quorate-member`.
@@ -7,7 +7,7 @@ use crate::overlap::rows;
 use crate::script::{apply, put, raise_version};
 use crate::twins::events;
 use quorate_mvcc::db::Family;
-use quorate_mvcc::{Command, MemoryDb, Mvcc, Options, RocksDb, RocksOptions, StateDb};
+use quorate_mvcc::{Command, Evaluator, MemoryDb, Mvcc, Options, RocksDb, RocksOptions, StateDb};
 use quorate_store::{KeyRange, Op, PutOp, RangeRequest, Txn, WatchRequest};
 use quorate_types::{LeaseId, Revision};
 use std::path::Path;
@@ -71,68 +71,87 @@ fn answers(mvcc: &Arc<Mvcc>) -> impl PartialEq + use<> {
     (ranges, events(&mut mvcc.watch(watch)), hash, mvcc.lease_keys(LeaseId(7)).unwrap())
 }
 
+const COPIES: [Family; 2] = [Family::Cur, Family::Idx];
+
 #[test]
-fn until_the_version_rises_the_state_is_what_the_earlier_release_writes() {
+fn the_same_log_gives_the_history_of_the_earlier_release_without_its_copies() {
     let dir = unpacked();
-    let ((theirs, _), (ours, mvcc)) = (open(dir.path()), replayed());
-    for family in [Family::Rev, Family::Cur, Family::Idx, Family::Lease] {
-        let expected = rows_in(&*theirs, &[family]);
+    let theirs = RocksDb::open(&dir.path().join("state"), RocksOptions::default()).unwrap();
+    let (ours, mvcc) = replayed();
+    for family in [Family::Rev, Family::Lease] {
+        let expected = rows_in(&theirs, &[family]);
         assert!(!expected.is_empty() && rows_in(&*ours, &[family]) == expected, "{family:?}");
     }
+    assert!(!rows_in(&theirs, &COPIES).is_empty() && rows_in(&*ours, &COPIES).is_empty());
     assert_eq!(mvcc.hash_kv(Revision::NONE).unwrap().hash, HASH);
 }
 
 #[test]
 fn a_crash_at_any_step_of_the_migration_leaves_one_layout_whole() {
-    let (before, mvcc) = replayed();
-    let (expected, legacy) = (answers(&mvcc), [Family::Cur, Family::Idx]);
-    // The entry, its flush, and each piece of the defragmentation.
-    for steps in 0..6 {
+    let expected = answers(&replayed().1);
+    let stored = |dir: &Path| {
+        let db = RocksDb::open(&dir.join("state"), RocksOptions::default()).unwrap();
+        rows_in(&db, &[Family::Cur, Family::Idx, Family::Meta])
+    };
+    let before = stored(unpacked().path());
+    // The flush, and each piece of the defragmentation.
+    for steps in 0..5 {
         let dir = unpacked();
         let (db, mvcc) = open(dir.path());
         let left = std::cell::Cell::new(steps);
         let go_on = || left.replace(left.get() - 1) > 0;
-        go_on().then(|| raise_version(&mvcc, 5));
         go_on().then(|| mvcc.flush().unwrap());
         db.defragment_while(&go_on).unwrap();
         // Closing does not flush.
         drop((db, mvcc));
+        assert_eq!(stored(dir.path()) == before, steps == 0, "the way back, after {steps} steps");
 
         let (db, mvcc) = open(dir.path());
         assert!(answers(&mvcc) == expected, "after {steps} steps");
-        assert_eq!(mvcc.version(), if steps < 2 { 4 } else { 5 });
-        if steps < 2 {
-            assert!(rows_in(&*db, &legacy) == rows_in(&*before, &legacy), "the way back is open");
-            assert!(!mvcc.has_legacy_files().unwrap());
-            raise_version(&mvcc, 5);
-        }
-        assert_eq!(mvcc.has_legacy_files().unwrap(), steps < 4, "after {steps} steps");
+        assert_eq!(mvcc.version(), 5);
+        assert_eq!(mvcc.has_obsolete_files().unwrap(), steps < 3, "after {steps} steps");
         mvcc.defragment().unwrap();
-        assert!(rows_in(&*db, &legacy).is_empty() && !mvcc.has_legacy_files().unwrap());
+        assert!(rows_in(&*db, &COPIES).is_empty() && !mvcc.has_obsolete_files().unwrap());
         assert!(answers(&mvcc) == expected);
     }
 }
 
 #[test]
-fn snapshots_of_both_layouts_are_installed_in_a_row() {
+fn a_snapshot_with_copies_is_migrated_when_it_is_installed() {
     let (dir, other) = (unpacked(), tempfile::tempdir().unwrap());
-    let ((_, source), (_, target)) = (open(dir.path()), open(other.path()));
+    let (db, target) = open(other.path());
     // The cache has other values for the same revisions.
     apply(&target, &(0..70).map(|key| put(&key.to_string(), "stale")).collect::<Vec<_>>());
     target.range(&RangeRequest::new(KeyRange::all())).unwrap();
-    for version in [4, 5] {
-        raise_version(&source, version);
-        let copy = other.path().join("received");
+    let copy = other.path().join("received");
+    let source = RocksDb::open(&dir.path().join("state"), RocksOptions::default()).unwrap();
+    let expected = answers(&replayed().1);
+    for _ in 0..2 {
         source.checkpoint(&copy).unwrap();
         target.install(&copy).unwrap();
-        assert!(target.version() == version && answers(&target) == answers(&source));
+        assert!(target.version() == 5 && answers(&target) == expected);
+        assert!(rows_in(&*db, &COPIES).is_empty());
     }
+}
+
+#[test]
+fn a_migrated_state_and_a_replayed_one_reach_version_6_alike() {
+    let dir = unpacked();
+    let ((theirs, migrated), (ours, replayed)) = (open(dir.path()), replayed());
+    for state in [&migrated, &replayed] {
+        apply(state, &[put("/quorate/machines/m/k", ""), put("later", "")]);
+        raise_version(state, 6);
+    }
+    // The entry of a batch without commands names the last write that its state knows.
+    let base =
+        |state: &Mvcc| Evaluator::new(1).evaluate(state, &mut std::iter::empty()).entry().clone();
+    assert_eq!((migrated.version(), base(&migrated)), (6, base(&replayed)));
+    assert!(rows_in(&*theirs, &[Family::Rev]) == rows_in(&*ours, &[Family::Rev]));
 }
 
 #[test]
 fn a_crash_during_a_sweep_brings_no_key_back_and_keeps_the_revision() {
     let (db, mvcc) = over(MemoryDb::new());
-    raise_version(&mvcc, 5);
     apply(&mvcc, &script());
     apply(&mvcc, &["a", "large/3"].map(|key| Command::Txn(Txn::delete(key))));
     apply(&mvcc, &[Command::Compact { revision: mvcc.revision() }]);

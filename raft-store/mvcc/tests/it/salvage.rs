@@ -49,7 +49,7 @@ fn keys(mvcc: &Mvcc) -> Vec<KeyValue> {
 /// Writes each list of commands to files of its own, and returns the keys.
 fn written(dir: &Path, flushes: &[&[Command]]) -> Vec<KeyValue> {
     let mvcc = open(dir);
-    raise_version(&mvcc, 5);
+    raise_version(&mvcc, 6);
     for commands in flushes {
         apply(&mvcc, commands);
         mvcc.flush().unwrap();

@@ -20,7 +20,7 @@ fn the_index_counts_towards_the_quota_except_for_what_was_taken_over() {
     let dir = tempfile::tempdir().unwrap();
     let [own, imported] = ["own", "imported"].map(|name| dir.path().join(name));
     let source = open(&own);
-    raise_version(&source, 5);
+    raise_version(&source, 6);
     assert!(!source.exceeds(QUOTA).unwrap());
     fill(&source, "a");
     assert!(source.exceeds(QUOTA).unwrap());

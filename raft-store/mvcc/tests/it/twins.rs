@@ -1,6 +1,6 @@
 //! The same commands on both databases and on the reference store get the same responses.
 
-use crate::script::{apply, commands, raise_version, range, read};
+use crate::script::{apply, commands, range, read};
 use futures::{FutureExt, StreamExt};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -71,7 +71,6 @@ proptest! {
         let rocks = Arc::new(RocksDb::open(dir.path(), RocksOptions::default()).unwrap());
         let one = Options { ring_events: 3, compaction_step: 2, ..Options::default() };
         let rocks = Mvcc::open(rocks, one).unwrap();
-        raise_version(&rocks, 5);
         let memory = Mvcc::open(Arc::new(MemoryDb::new()), Options::default()).unwrap();
         let store = MemoryStore::new(ManualClock::new());
 

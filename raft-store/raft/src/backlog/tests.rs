@@ -4,11 +4,11 @@ use crate::consensus::Consensus;
 use crate::node::log_store::from_log;
 use crate::options::Retention;
 use crate::overload::is_overload;
-use crate::tests::member::{NoPeers, Stage, UnaryTransport, options_of, simulate};
+use crate::tests::member::{NoPeers, Stage, UnaryTransport, hello_answer, options_of, simulate};
 use crate::transport::{CallError, Inbound, Method, Peer, Transport};
 use crate::types::members::MembershipChange;
 use crate::types::{Entry, Payload, Proposal, TypeConfig, Vote, log_id};
-use crate::wire::{self, Envelope, HelloResponse};
+use crate::wire::{self, Envelope};
 use bytes::Bytes;
 use futures::future::{join, join_all};
 use futures::{StreamExt, stream};
@@ -125,7 +125,7 @@ struct Leader;
 impl UnaryTransport for Leader {
     async fn unary(&self, to: &Peer, method: Method, _: Duration) -> Result<Bytes, CallError> {
         if method == Method::Hello {
-            return Ok(wire::encode_hello_response(&HelloResponse::new(7, false, None)));
+            return Ok(hello_answer(7));
         }
         Err(CallError::Refused { peer: to.to_string(), reason: "it votes for nobody".to_owned() })
     }

@@ -30,9 +30,9 @@ impl Consensus {
         let ticket = decode_ticket(method, &body).map_err(|it| it.to_string())?;
         let (caller, method, body) = decode_call(method, body).map_err(|it| it.to_string())?;
         if matches!(method, Method::Append | Method::Vote) {
-            self.inner.survey.fence.admit_writer(&caller)?;
+            self.inner.lineage_monitor.fence.admit_writer(&caller)?;
         } else if !method.is_open() {
-            self.inner.survey.fence.admit(&caller)?;
+            self.inner.lineage_monitor.fence.admit(&caller)?;
         }
         Ok(AdmittedCall { method, body, ticket })
     }
@@ -50,7 +50,8 @@ impl Consensus {
         if !method.is_open() {
             return self.serve_call(method, body).await;
         }
-        let report = self.inner.survey.answer(body.clone()).map_err(|it| it.to_string())?;
+        let report =
+            self.inner.lineage_monitor.answer(body.clone()).map_err(|it| it.to_string())?;
         Ok(append_report(self.serve_call(method, body).await?, report))
     }
 
@@ -58,7 +59,7 @@ impl Consensus {
     fn admit_stream(&self, first: Bytes) -> Result<Option<Bytes>, String> {
         let preface = decode_preface(&first).map_err(|error| error.to_string())?;
         let ordinary = preface.is_none().then_some(first);
-        self.inner.survey.fence.admit_writer(&preface.unwrap_or_default())?;
+        self.inner.lineage_monitor.fence.admit_writer(&preface.unwrap_or_default())?;
         Ok(ordinary)
     }
 }

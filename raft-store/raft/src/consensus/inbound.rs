@@ -42,7 +42,9 @@ impl Consensus {
             Method::FetchSnapshot => self.serve_fetch(body).await.map_err(text),
             Method::FetchEntries => self.serve_entries(body).await.map_err(text),
             Method::Announce => self.serve_announcement(body).await,
-            Method::Compare => self.serve_digests(body).await,
+            // A member of release 0.5 writes the result of a logged command only once a majority
+            // has answered with its digest. The request has the form of an answer that agrees.
+            Method::Compare => Ok(body),
             Method::Describe => {
                 Ok(wire::encode_description(self.inner.node.options.cluster, &self.members()))
             }
@@ -57,16 +59,13 @@ impl Consensus {
     ) -> BoxStream<'static, Result<Bytes, String>> {
         let consensus = self.clone();
         let backlog = Arc::clone(&self.inner.backlog);
-        let comparison = Arc::clone(&self.inner.comparison);
         let refused = Arc::new(Mutex::new(None));
         let refusal = Arc::clone(&refused);
         let decoded = requests.map(wire::decode_append).scan((), move |(), request| {
             let request = request.map_err(text).and_then(|(envelope, request)| {
                 consensus.check_envelope(&envelope, &request.vote)?;
                 // Not waiting: the leader purges no entries that it is still sending.
-                if backlog.is_full()
-                    && request.entries.first().is_some_and(|it| !comparison.needs(it.log_id.index))
-                {
+                if backlog.is_full() && !request.entries.is_empty() {
                     return Err("its log takes no more entries until its state is flushed".into());
                 }
                 Ok(request)
@@ -108,11 +107,6 @@ impl Consensus {
     }
 }
 
-pub(crate) fn reply_from(incarnation: u64, attempt: Attempt<Bytes>) -> Bytes {
-    let reply = attempt.map(|body| Attempt::Done(wire::Reply { body, index: None }));
-    wire::encode_reply(reply, incarnation)
-}
-
 /// Decodes the reply to [`Method::Describe`].
 ///
 /// # Errors
@@ -127,7 +121,8 @@ impl Consensus {
     /// answer of a member whose data directory was emptied as the leader's.
     #[must_use]
     pub fn leader_reply(&self, attempt: Attempt<Bytes>) -> Bytes {
-        reply_from(self.inner.incarnation.own(), attempt)
+        let reply = attempt.map(|body| Attempt::Done(wire::Reply { body, index: None }));
+        wire::encode_reply(reply, self.inner.incarnation.own())
     }
 
     async fn serve_hello(&self, body: Bytes) -> Result<Bytes, String> {
@@ -162,7 +157,8 @@ impl Consensus {
     }
 
     async fn serve_vote(&self, method: Method, body: Bytes) -> Result<Bytes, String> {
-        let (wanted, request) = wire::decode_vote_request(body, self.vote()).map_err(text)?;
+        let (wanted, request) = wire::decode_vote_request(body).map_err(text)?;
+        self.inner.releases.admit(request.vote.leader_id.voted_for)?;
         self.inner.incarnation.check(wanted)?;
         let raft = &self.inner.node.raft;
         let reply = match method {
@@ -188,6 +184,7 @@ impl Consensus {
     /// Records what the leader reports about its own.
     fn check_envelope(&self, envelope: &wire::Envelope, vote: &Vote) -> Result<(), String> {
         let (inner, leader) = (&self.inner, vote.leader_id.voted_for);
+        inner.releases.admit(leader)?;
         inner.incarnation.check(envelope.incarnation)?;
         if let Err(error) = inner.leader_check.check(inner.node.id(), leader, envelope.seen) {
             let reason = match error {
@@ -205,13 +202,6 @@ impl Consensus {
         inner.rollback.record(leader, envelope.sender, progress);
         Ok(())
     }
-
-    async fn serve_digests(&self, body: Bytes) -> Result<Bytes, String> {
-        let request = wire::decode_digests(body).map_err(|error| error.to_string())?;
-        // A member that lags may not know the caller yet, and has to say that it lags.
-        let is_known = self.caller(request.member, request.incarnation).is_ok();
-        self.inner.comparison.answer(&self.inner.node, request, is_known, self.applied()).await
-    }
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "given to `map_err`")]
@@ -225,6 +215,16 @@ mod tests {
     use crate::tests::member::{NoPeers, heartbeat, simulate};
     use crate::transport::Inbound;
     use crate::wire::Envelope;
+
+    #[test]
+    fn a_request_for_a_digest_is_answered_with_the_callers_own() {
+        simulate(3, async |stage| {
+            let consensus = stage.first_of(1, NoPeers).await;
+            // From member 2: entry 9 has the checksum 5 at revision 3.
+            let digests = Bytes::from_static(b"\x08\x02\x22\x09\x08\x09\x10\x03\x1d\x05\0\0\0");
+            assert_eq!(consensus.call(Method::Compare, digests.clone()).await, Ok(digests));
+        });
+    }
 
     #[test]
     fn a_stream_of_appends_ends_with_the_first_that_is_refused() {

@@ -104,14 +104,13 @@ impl Consensus {
                 Ok(Answer { index, outcome })
             },
         };
-        let flow = proposals.has_tickets().then_some(flow);
-        let (Answer { index, outcome }, _) = leader.send_as(request, flow, deadline).await?;
+        let (Answer { index, outcome }, _) = leader.send_as(request, Some(flow), deadline).await?;
         if let Some(index) = index {
             self.inner.linearizer.wait_applied(index, deadline).await.map_err(
                 |error| match error {
                     // The command has been applied nevertheless.
-                    Error::Unavailable { reason, .. } => {
-                        Error::Unavailable { reason, certainty: Certainty::Unknown }
+                    Error::Unavailable { kind, reason, .. } => {
+                        Error::Unavailable { kind, reason, certainty: Certainty::Unknown }
                     }
                     other => other,
                 },

@@ -55,9 +55,9 @@ impl Peak {
 
 /// For how long an index has stood still although it should grow.
 #[derive(Debug, Default)]
-pub(crate) struct Standstill(Option<(Moment, Option<u64>)>);
+pub(crate) struct StallTimer(Option<(Moment, Option<u64>)>);
 
-impl Standstill {
+impl StallTimer {
     pub(crate) fn observe(
         &mut self,
         now: Moment,
@@ -92,7 +92,7 @@ mod tests {
     #[test]
     fn an_index_stands_still_only_while_more_is_due() {
         let begin = Moment::now();
-        let mut standstill = Standstill::default();
+        let mut standstill = StallTimer::default();
         let seen =
             [(0, 5, 5), (9, 5, 7), (12, 5, 8), (13, 6, 8), (15, 6, 8), (16, 8, 8), (30, 8, 8)].map(
                 |(at, index, due)| standstill.observe(begin + at * SECOND, Some(index), Some(due)),

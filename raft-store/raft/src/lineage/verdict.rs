@@ -11,9 +11,6 @@ use std::collections::BTreeMap;
 pub(crate) enum Verdict {
     /// It is no longer pending.
     Enter(Lineage),
-    /// It returns to the original lineage, because this member of its own lineage has done so, or
-    /// runs a release that knows no other.
-    Revert(u64),
     /// It ends, because the cluster goes on in the lineage of this member.
     End(u64),
 }
@@ -22,13 +19,9 @@ pub(crate) enum Verdict {
 #[derive(Debug)]
 pub(crate) struct Evidence<'a> {
     pub(crate) id: u64,
-    /// The incarnation of its log.
-    pub(crate) incarnation: u64,
     pub(crate) own: &'a Lineage,
     pub(crate) members: &'a Membership,
     pub(crate) reports: &'a BTreeMap<u64, Report>,
-    /// Whether the cluster's version still admits releases that know no lineages.
-    pub(crate) may_downgrade: bool,
     /// Milliseconds of Unix time.
     pub(crate) now: i64,
 }
@@ -38,7 +31,7 @@ impl Evidence<'_> {
         if self.own.is_pending {
             return self.found().or_else(|| self.join()).map(Verdict::Enter);
         }
-        self.downgraded().map(Verdict::Revert).or_else(|| self.successor().map(Verdict::End))
+        self.successor().map(Verdict::End)
     }
 
     /// The members that have a lineage, and not that of this one.
@@ -77,28 +70,11 @@ impl Evidence<'_> {
         self.lineages().find(|(report, it)| awaits_this(report, it)).map(|(_, it)| it.clone())
     }
 
-    /// A member that belongs here, as its log shows, but has the original lineage.
-    fn downgraded(&self) -> Option<u64> {
-        if !self.may_downgrade {
-            return None;
-        }
-        let belongs = |report: &&Report| match self.members.get_node(&report.member) {
-            Some(node) if node.incarnation == 0 => report.cannot_join,
-            Some(node) => node.incarnation == report.incarnation,
-            None => false,
-        };
-        let originals = self.strangers().filter(|(_, theirs)| !theirs.is_founded());
-        originals.map(|(report, _)| report).find(belongs).map(|report| report.member)
-    }
-
     /// A member of a lineage that has replaced this one, or has left it too few voters.
     fn successor(&self) -> Option<u64> {
-        let will_revert = |report: &Report| {
-            self.may_downgrade && self.incarnation != 0 && report.recorded == Some(self.incarnation)
-        };
         let mut gone = Vec::new();
         for (report, theirs) in self.strangers() {
-            if !theirs.is_founded() || will_revert(report) || self.own.has_replaced(theirs) {
+            if !theirs.is_founded() || self.own.has_replaced(theirs) {
                 continue;
             }
             if !self.own.is_founded() || theirs.has_replaced(self.own) {
@@ -136,13 +112,12 @@ mod tests {
     }
 
     /// That of member 1 of three. The membership records the logs 100 and 200 for the first two.
-    fn verdict(own: &Lineage, reports: Vec<Report>, may_downgrade: bool) -> Option<Verdict> {
+    fn verdict(own: &Lineage, reports: Vec<Report>) -> Option<Verdict> {
         let node = |incarnation| Node { incarnation, ..Node::default() };
         let nodes = BTreeMap::from([(1, node(100)), (2, node(200)), (3, node(0))]);
         let members = &Membership::new(vec![[1, 2, 3].into()], nodes).unwrap();
         let reports = &reports.into_iter().map(|report| (report.member, report)).collect();
-        Evidence { id: 1, incarnation: 100, own, members, reports, may_downgrade, now: 60 }
-            .verdict()
+        Evidence { id: 1, own, members, reports, now: 60 }.verdict()
     }
 
     #[test]
@@ -158,7 +133,7 @@ mod tests {
 
     #[test]
     fn a_pending_member_founds_or_joins_only_a_lineage_of_its_restore() {
-        let after = |report| verdict(&pending(11), vec![report], false);
+        let after = |report| verdict(&pending(11), vec![report]);
         let own = founded(&[(1, 11), (2, 12)], 60);
         assert_eq!(after(report(2, &pending(12))), Some(Verdict::Enter(own.clone())));
         assert_eq!(after(report(2, &own)), Some(Verdict::Enter(own)));
@@ -184,7 +159,7 @@ mod tests {
         let forced = Lineage { ancestors, ..founded(&[(2, 22)], 10) };
         let ends = |own: &Lineage, theirs: &Lineage, members: &[u64]| {
             let reports = members.iter().map(|id| report(*id, theirs)).collect();
-            verdict(own, reports, true) == Some(Verdict::End(2))
+            verdict(own, reports) == Some(Verdict::End(2))
         };
         assert!(ends(&original, &first, &[2]));
         assert!(ends(&first, &forced, &[2]));
@@ -193,19 +168,5 @@ mod tests {
         assert!(!ends(&forced, &first, &[2, 3]));
         assert!(!ends(&first, &original, &[2, 3]));
         assert!(!ends(&original, &pending(12), &[2]), "one member was restored by mistake");
-    }
-
-    #[test]
-    fn a_lineage_is_given_up_only_for_its_own_member_and_before_the_version_rises() {
-        let own = founded(&[(1, 11), (2, 12)], 60);
-        let original = Lineage::default();
-        let downgraded = Report { incarnation: 200, ..report(2, &original) };
-        assert_eq!(verdict(&own, vec![downgraded.clone()], true), Some(Verdict::Revert(2)));
-        assert_eq!(verdict(&own, vec![downgraded], false), None);
-        assert_eq!(verdict(&own, vec![report(2, &original), report(3, &original)], true), None);
-        let empty = Report { cannot_join: true, ..report(3, &original) };
-        assert_eq!(verdict(&own, vec![empty], true), Some(Verdict::Revert(3)));
-        let knows_this = Report { recorded: Some(100), ..report(2, &own) };
-        assert_eq!(verdict(&original, vec![knows_this], true), None, "it is upgraded again");
     }
 }

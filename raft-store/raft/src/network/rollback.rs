@@ -33,7 +33,6 @@ use quorate_seams::sync::Mutex;
 use quorate_seams::{Clock, bug};
 use quorate_types::MemberId;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 impl LogProgress {
     /// What is on a member's disk; after a snapshot, the state may be ahead of the log.
@@ -81,11 +80,11 @@ pub(crate) async fn refuse_rolled_back_log(
     machine: &mut StateMachine,
     transport: &dyn Transport,
     clock: &dyn Clock,
-) -> Result<Arc<StoredMembership>, Error> {
+) -> Result<StoredMembership, Error> {
     let (log, applied) = (store.log(), machine.applied());
     let has = LogProgress::of(log, applied_id(&applied))?;
     if has == LogProgress::default() {
-        return Ok(Arc::default());
+        return Ok(StoredMembership::default());
     }
     let request = HelloRequest { member: options.id.0, incarnation: log.incarnation() };
     // The state may lag behind the log, so the newest membership may be in the log alone.
@@ -117,7 +116,7 @@ pub(crate) async fn refuse_rolled_back_log(
         }
     }
     let newest = members.effective();
-    Ok(Arc::new(StoredMembership::new(*newest.log_id(), newest.membership().clone())))
+    Ok(StoredMembership::new(*newest.log_id(), newest.membership().clone()))
 }
 
 /// Checks this member's log against the first append request of each leader. Later ones would tell

@@ -8,17 +8,13 @@
 //! and work that waits for the database, runs on a thread that may block, as does everything that
 //! has been committed by the time it ends. A batch is written by a separate thread only if that
 //! takes long and more entries are already committed: then the call returns to openraft at once,
-//! and the next call reports a failure. An entry with a command of the application ends its batch,
-//! and waits between the stages for [`crate::node::comparison`].
+//! and the next call reports a failure.
 
-use crate::node::comparison::Comparison;
 use crate::node::invariants::check_apply;
-use crate::scratch::ScratchDir;
 use crate::state_handle::StateHandle;
 use crate::task_bundle::{move_to_blocking_thread, yield_soon};
 use crate::types::{Entry, Payload, ProposalResponse, StoredMembership, TypeConfig};
-use crate::wire::{EntryDigest, encode_membership};
-use bytes::Bytes;
+use crate::wire::encode_membership;
 use futures::{Stream, StreamExt};
 use openraft::OptionalSend;
 use openraft::storage::{ApplyResponder, EntryResponder};
@@ -55,11 +51,6 @@ pub(crate) struct Applier {
     /// applies entries that are in no log.
     log: Option<RaftLog>,
     writing: Option<Writing>,
-    /// `None` if the application has no commands.
-    comparison: Option<Arc<Comparison>>,
-    /// The state of another member, and its last entry. Entries are skipped up to that one, and
-    /// only then is it installed: a state must not be ahead of what openraft has applied.
-    replacement: Option<(ScratchDir, LogIndex)>,
 }
 
 /// A batch that a separate thread is writing.
@@ -72,19 +63,7 @@ struct Writing {
 impl Applier {
     pub(crate) fn new(state: StateHandle) -> Self {
         let applied = watch::Sender::new(state.applied().index);
-        Self {
-            state,
-            applied,
-            fault: Fault::default(),
-            log: None,
-            writing: None,
-            comparison: None,
-            replacement: None,
-        }
-    }
-
-    pub(crate) fn compare_by(&mut self, comparison: Arc<Comparison>) {
-        self.comparison = Some(comparison).filter(|_| !self.state.machines().is_empty());
+        Self { state, applied, fault: Fault::default(), log: None, writing: None }
     }
 
     /// From now on, refuses to apply entries that are not committed in this log.
@@ -103,8 +82,7 @@ impl Applier {
     }
 
     /// The state has been replaced by one that is applied up to this index.
-    pub(crate) fn replaced(&mut self, applied: Option<LogIndex>) {
-        self.replacement = None;
+    pub(crate) fn replaced(&self, applied: Option<LogIndex>) {
         self.applied.send_replace(applied);
     }
 
@@ -122,22 +100,10 @@ impl Applier {
     {
         // Sometimes in the simulation, so that batches overlap.
         let one_by_one = !may_block();
-        let compares = self.comparison.as_ref().is_some_and(|it| !it.is_alone());
         let mut batch = Batch::default();
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
-            if self.replacement.is_some() {
-                self.skip(LogIndex(entry.log_id.index), vec![responder]).await?;
-                continue;
-            }
             batch.push(entry, responder);
-            if compares
-                && let Some(ApplyEntry { kind: EntryKind::Command(last), .. }) =
-                    batch.entries.last()
-                && self.state.machines().are_called_by(last)
-            {
-                batch.compared = Some(last.clone());
-            }
             if one_by_one || batch.is_full() {
                 self.apply_batch(std::mem::take(&mut batch)).await?;
             }
@@ -146,7 +112,7 @@ impl Applier {
     }
 
     async fn apply_batch(&mut self, batch: Batch) -> Result<(), io::Error> {
-        let Batch { mut entries, responders, bytes, compared } = batch;
+        let Batch { mut entries, responders, bytes } = batch;
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else {
             return Ok(());
         };
@@ -163,17 +129,6 @@ impl Applier {
         let is_brief = bytes <= INLINE_BYTES && may_block() && !self.calls_application(&entries);
         let prepared = self.work(is_brief, move |state| state.prepare(entries)).await?;
         self.settle().await?;
-        if let (Some(comparison), Some(entry), Some(digest)) =
-            (&self.comparison, compared, prepared.digest())
-            // Boxed, so that the future of other batches stays small.
-            && let Some(fetched) =
-                Box::pin(comparison.decide(EntryDigest::new(last, digest), &entry, &self.state)).await?
-        {
-            drop(prepared);
-            let ends = fetched.meta.last_log_id.map_or(last, |id| LogIndex(id.index));
-            self.replacement = Some((fetched.copy, ends));
-            return self.skip(last, responders).await;
-        }
         let applied = self.applied.clone();
         let last_stage = LastStage { prepared, responders, last, applied };
         if !is_brief && self.committed() > Some(last) {
@@ -190,21 +145,7 @@ impl Applier {
     fn calls_application(&self, entries: &[ApplyEntry]) -> bool {
         let machines = self.state.machines();
         let calls = |entry: &ApplyEntry| matches!(&entry.kind, EntryKind::Command(it) if machines.are_called_by(it));
-        !machines.is_empty() && entries.iter().any(calls)
-    }
-
-    /// Passes over entries that the replacement contains. Their outcomes stay unknown.
-    async fn skip(
-        &mut self,
-        last: LogIndex,
-        responders: Vec<Option<ApplyResponder<TypeConfig>>>,
-    ) -> Result<(), io::Error> {
-        if let Some((copy, _)) = self.replacement.take_if(|(_, ends)| last >= *ends) {
-            let applied = self.work(false, move |state| state.install(&copy.join("state"))).await?;
-            self.replaced(applied.index);
-        }
-        responders.into_iter().flatten().for_each(|it| it.send(ProposalResponse(None)));
-        Ok(())
+        entries.iter().any(calls)
     }
 
     fn committed(&self) -> Option<LogIndex> {
@@ -273,8 +214,6 @@ struct Batch {
     entries: Vec<ApplyEntry>,
     responders: Vec<Option<ApplyResponder<TypeConfig>>>,
     bytes: usize,
-    /// The commands of the last entry, if their result has to be compared.
-    compared: Option<Bytes>,
 }
 
 impl Batch {
@@ -289,7 +228,7 @@ impl Batch {
     }
 
     fn is_full(&self) -> bool {
-        self.entries.len() >= BATCH_ENTRIES || self.bytes >= BATCH_BYTES || self.compared.is_some()
+        self.entries.len() >= BATCH_ENTRIES || self.bytes >= BATCH_BYTES
     }
 }
 

@@ -8,7 +8,6 @@
 use crate::fitness::wait::Stopwatch;
 use crate::node::Snapshot;
 use crate::node::applier::{Applier, Fault};
-use crate::node::comparison::Comparison;
 use crate::scratch::{Scratch, ScratchDir};
 use crate::snapshot::snapshot_meta;
 use crate::span;
@@ -56,11 +55,6 @@ impl StateMachine {
     /// From now on, runs this stopwatch during flushes.
     pub(crate) fn time_flushes(&mut self, stopwatch: Stopwatch) {
         self.flushing = stopwatch;
-    }
-
-    /// From now on, compares the results of the application's commands with the other members.
-    pub(crate) fn compare_by(&mut self, comparison: Arc<Comparison>) {
-        self.applier.compare_by(comparison);
     }
 
     /// How far the state has been applied.

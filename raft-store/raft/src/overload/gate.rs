@@ -14,7 +14,7 @@ use super::window::Window;
 use super::{Load, RECOVERY, is_overload, overloaded};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Monotonic, SharedClock};
-use quorate_store::Error;
+use quorate_store::{Certainty, Error};
 use std::time::Duration;
 use tokio::sync::SemaphorePermit;
 
@@ -231,7 +231,9 @@ impl<'g> Waiter<'g> {
             _ => return Ok(permit),
         };
         Err(match failure {
-            Error::Unavailable { reason, .. } => Error::unavailable(reason),
+            Error::Unavailable { kind, reason, .. } => {
+                Error::Unavailable { kind, reason, certainty: Certainty::DefinitelyNot }
+            }
             other => {
                 Error::unavailable(format!("the requests before this one have failed: {other}"))
             }

@@ -1,4 +1,4 @@
-//! Runs the commands of the application's machines on the leader, and proposes their effects.
+//! Runs the commands of [`quorate_mvcc::LeaderMachine`]s on the leader, and proposes their effects.
 //!
 //! They have a queue of their own and run on a thread that may block, so a slow one delays no other
 //! write.
@@ -11,6 +11,7 @@ use super::pass;
 use super::pipeline::Pipeline;
 use super::queue::{Answer, Proposer, Queue};
 use super::read_only::Confirmer;
+use super::write_lock::{Permit, WriteLock};
 use crate::linearizer::Linearizer;
 use crate::node::RaftNode;
 use crate::state_handle::WeakStateHandle;
@@ -18,7 +19,7 @@ use crate::types::Proposal;
 use crate::types::attempt::Attempt;
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
-use quorate_mvcc::{EvaluatedBatch, Evaluator, Mvcc, Reply};
+use quorate_mvcc::{EvaluatedBatch, Evaluator, Reply};
 use quorate_seams::{Clock, SharedRandom, spawn, spawn_blocking};
 use quorate_types::Revision;
 use std::cell::OnceCell;
@@ -27,14 +28,17 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Once the commands of an entry have run for this long, it takes no more.
-const BATCH_TIME: Duration = Duration::from_millis(10);
+pub(super) const BATCH_TIME: Duration = Duration::from_millis(10);
 /// The same while commands wait for long anyway. Larger entries leave more time for commands.
 const MAX_BATCH_TIME: Duration = Duration::from_millis(50);
+
+pub(super) const DOES_NOT_LEAD: &str = "this member does not lead";
 
 /// Drains the queue until the member has stopped.
 pub(super) async fn drive(
     node: Arc<RaftNode>,
     mut pipeline: Pipeline,
+    lock: WriteLock,
     linearizer: Arc<Linearizer>,
     state: WeakStateHandle,
     random: SharedRandom,
@@ -45,7 +49,7 @@ pub(super) async fn drive(
         let (most, _) = pipeline.next_entry().await;
         let queue = Arc::clone(pipeline.queue());
         if !node.raft.metrics().borrow_watched().state.is_leader() {
-            queue.answer_all(&Attempt::Refused("this member does not lead".to_owned()));
+            queue.answer_all(&Attempt::Refused(DOES_NOT_LEAD.to_owned()));
             continue;
         }
         let Some(state) = state.upgrade() else { return };
@@ -55,7 +59,10 @@ pub(super) async fn drive(
         let stopwatch = node.peers.fitness.commands.start();
         let running = spawn_blocking(move || {
             let _stopwatch = stopwatch;
-            let (batch, proposers) = evaluate(&mut evaluator, &state, &queue, most, &*clock);
+            let time = (queue.load().delay / 16).clamp(BATCH_TIME, MAX_BATCH_TIME);
+            let (batch, proposers) = run_queued(&queue, (most, time), &*clock, |commands| {
+                evaluator.evaluate(&state, commands)
+            });
             (batch, evaluator, proposers)
         });
         // After a panic, the callers notice that their commands were dropped.
@@ -66,31 +73,32 @@ pub(super) async fn drive(
         }
         let node = Arc::clone(&node);
         if batch.is_read_only() {
-            pipeline.push(batch.commands(), taken_at, false, |commit| {
-                confirm(node, confirmer.clone(), batch, proposers, commit)
+            pipeline.push(batch.commands(), taken_at, |commit| {
+                confirm(node, lock.clone(), confirmer.clone(), batch, proposers, commit)
             });
         } else {
-            pipeline.push(batch.commands(), taken_at, false, |commit| {
-                propose(node, batch, proposers, commit, Some(confirmer.begin_write()))
+            let permit = pipeline.during(lock.shared()).await;
+            pipeline.push(batch.commands(), taken_at, |commit| {
+                propose(node, permit, batch, proposers, commit, Some(confirmer.begin_write()))
             });
         }
     }
 }
 
-/// Runs as many commands as one entry takes, `most` at most, and returns their callers. Each leaves
-/// the queue only when it runs, so until then it can be refused, or passed by another flow.
-fn evaluate(
-    evaluator: &mut Evaluator,
-    state: &Mvcc,
+/// Lets `evaluate` run as many commands as one entry takes, and returns its result and their callers.
+/// It gets `most` commands at most, and none after `time`. Each command leaves the queue only when it
+/// runs, so until then it can be refused, or passed by another flow.
+pub(super) fn run_queued<T>(
     queue: &Queue,
-    most: usize,
+    (most, time): (usize, Duration),
     clock: &dyn Clock,
-) -> (Arc<EvaluatedBatch>, Vec<Proposer>) {
-    // The evaluator borrows the commands.
+    evaluate: impl FnOnce(&mut dyn Iterator<Item = &[u8]>) -> T,
+) -> (T, Vec<Proposer>) {
+    // `evaluate` borrows the commands.
     let slots = vec![OnceCell::<Bytes>::new(); most];
     let mut proposers = Vec::new();
     let mut since = clock.now();
-    let end = since + (queue.load().delay / 16).clamp(BATCH_TIME, MAX_BATCH_TIME);
+    let end = since + time;
     let mut running = None;
     let mut commands = slots.iter().map_while(|slot| {
         let now = clock.now();
@@ -106,7 +114,7 @@ fn evaluate(
         proposers.push(queued.proposer);
         Some(&slot.get_or_init(|| queued.command)[..])
     });
-    let batch = evaluator.evaluate(state, &mut commands);
+    let batch = evaluate(&mut commands);
     if let Some(flow) = running {
         queue.charge(flow, clock.now() - since);
     }
@@ -116,6 +124,7 @@ fn evaluate(
 /// Answers the callers of a batch without writes.
 async fn confirm(
     node: Arc<RaftNode>,
+    lock: WriteLock,
     confirmer: Confirmer,
     batch: Arc<EvaluatedBatch>,
     proposers: Vec<Proposer>,
@@ -125,13 +134,14 @@ async fn confirm(
     // simulation must repeat itself.
     match spawn(confirmer.confirm(Arc::clone(&batch))).join().await.flatten() {
         Some(confirmed) => answer(&batch, proposers, confirmed),
-        None => propose(node, batch, proposers, commit, None).await,
+        None => propose(node, lock.shared().await, batch, proposers, commit, None).await,
     }
 }
 
 /// Proposes the effects of a batch and answers its callers. `written` gets the revision that they have made.
-async fn propose(
+pub(super) async fn propose(
     node: Arc<RaftNode>,
+    permit: Permit,
     batch: Arc<EvaluatedBatch>,
     proposers: Vec<Proposer>,
     commit: oneshot::Sender<()>,
@@ -142,7 +152,7 @@ async fn propose(
         // The receiver is gone once all callers have timed out.
         let answer = move |attempt| drop(reply.send(attempt));
         if let Err(refused) =
-            pass(&node.raft, Proposal::of(batch.entry()), Some(commit), answer).await
+            pass(&node.raft, permit, Proposal::of(batch.entry()), Some(commit), answer).await
         {
             return refused;
         }

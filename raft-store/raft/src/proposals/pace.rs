@@ -31,9 +31,7 @@ const TWO_STAGE_COMMANDS: usize = 40;
 const MAX_APPLY_TIME: Duration = Duration::from_millis(100);
 /// However few its commands are, an entry is applied within this part of their time limit. Otherwise
 /// they would all time out behind the entries before it.
-const ENTRIES_PER_TIME_LIMIT: u32 = 6;
-/// How many times as large as the last one an entry with commands of the application may be.
-const WINDOW_GROWTH: usize = 4;
+pub(super) const ENTRIES_PER_TIME_LIMIT: u32 = 6;
 
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
@@ -44,7 +42,7 @@ pub(crate) struct Pace {
     applied: Monotonic,
     /// Number of commands in the last applied entry.
     last_commands: usize,
-    /// The longest recent time to apply one command, without the round trip of a comparison. It halves
+    /// The longest recent time to apply one command. It halves
     /// with each quicker entry: one that is answered together with the one before seems to take no time.
     slowest_takes: Duration,
     /// Moving average of the time from proposing an entry to its commit.
@@ -123,12 +121,6 @@ impl Pace {
         self.under_way.values().map(|entry| entry.commands).sum()
     }
 
-    /// From this many commands on, one of the application ends the next entry. Those may take any time,
-    /// which shows only once they are applied, so entries grow in steps, as in TCP's slow start.
-    pub(crate) fn application_window(&self) -> usize {
-        WINDOW_GROWTH * self.last_commands.max(2)
-    }
-
     /// Whether several callers were answered together and are likely to send more soon.
     pub(crate) fn expects_more(&self) -> bool {
         self.last_commands > 1
@@ -143,15 +135,9 @@ impl Pace {
         self.last_number
     }
 
-    /// Records the round trip that the last entry has before it, if the members are distant. Entries
-    /// for [`crate::node::comparison`] are applied one in each round trip, so more would only pile up.
-    pub(crate) fn travel(
-        &mut self,
-        distance: Option<Duration>,
-        is_compared: impl FnOnce() -> bool,
-    ) {
-        self.spacing = distance
-            .map(|trip| if is_compared() { trip } else { trip / u32::from(ENTRIES_PER_TRIP) });
+    /// Records the round trip that the last entry has before it, if the members are distant.
+    pub(crate) fn travel(&mut self, distance: Option<Duration>) {
+        self.spacing = distance.map(|trip| trip / u32::from(ENTRIES_PER_TRIP));
     }
 
     /// Records that an entry is committed, or never will be.
@@ -173,8 +159,7 @@ impl Pace {
         if entry.commands >= MIN_SPLIT_COMMANDS {
             self.apply_takes = smooth(self.apply_takes, took / commands);
         }
-        let each = took.saturating_sub(self.spacing.unwrap_or_default()) / commands;
-        self.slowest_takes = each.max(self.slowest_takes / 2);
+        self.slowest_takes = (took / commands).max(self.slowest_takes / 2);
         (self.applied, self.last_commands) = (now, entry.commands);
     }
 }

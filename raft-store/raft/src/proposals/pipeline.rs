@@ -70,11 +70,6 @@ impl Pipeline {
         &self.queue
     }
 
-    /// See [`Pace::application_window`].
-    pub(super) fn application_window(&self) -> usize {
-        self.entries.pace.application_window()
-    }
-
     /// Waits until the next entry is due, and returns how many commands it may take from the queue.
     /// No command skips the queue while the second result is held.
     pub(super) async fn next_entry(&mut self) -> (usize, InFlightEntry) {
@@ -108,12 +103,11 @@ impl Pipeline {
         &mut self,
         commands: usize,
         taken_at: Monotonic,
-        is_compared: bool,
         propose: impl FnOnce(oneshot::Sender<()>) -> F,
     ) {
         let Entries { pace, committing, applying } = &mut self.entries;
         let number = pace.propose(commands, self.clock.now());
-        pace.travel(self.peers.distance(), || is_compared);
+        pace.travel(self.peers.distance());
         let (commit, committed) = oneshot::channel();
         committing.push(committed.map(move |_| number).boxed());
         let queue = Arc::clone(&self.queue);

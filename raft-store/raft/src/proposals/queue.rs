@@ -141,19 +141,13 @@ impl Queue {
         }
     }
 
-    /// Takes up to `most` commands, and no more once they have `bytes`, or `are_enough`.
-    pub(crate) fn take(
-        &self,
-        most: usize,
-        bytes: usize,
-        are_enough: impl Fn(&[Queued]) -> bool,
-    ) -> Vec<Queued> {
+    /// Takes up to `most` commands, and no more once they have `bytes`.
+    pub(crate) fn take(&self, most: usize, bytes: usize) -> Vec<Queued> {
         self.change(|state, now| {
             let mut taken = Vec::with_capacity(most.min(state.commands.len()));
             let mut taken_bytes = 0;
             while taken.len() < most
                 && taken_bytes < bytes
-                && !are_enough(&taken)
                 && let Some((_, queued)) = state.commands.pop(now)
             {
                 taken_bytes += queued.command.len();

@@ -1,10 +1,10 @@
-//! A snapshot that the receiver asks for, frame by frame, because it has lost its state or must not
-//! apply an entry. Any member can send it: a state holds only committed entries.
+//! A snapshot that the receiver asks for, frame by frame, because it has lost its state.
+//! Any member can send it: a state holds only committed entries.
 
 use super::{Checksums, ReceivedSnapshot, SnapshotReceiver, Traffic};
 use crate::incarnation::LogIncarnation;
 use crate::scratch::Scratch;
-use crate::transport::{CallError, Method, Peer, Transport};
+use crate::transport::CallError;
 use crate::wire::{self, FetchRequest};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -16,19 +16,8 @@ use std::time::Duration;
 /// Time limit for a frame. Before the first one, the sender reads its whole state.
 pub(crate) const FRAME: Duration = Duration::from_secs(600);
 
-/// Receives the state of a member. `request` begins the transfer; `limit` is for each frame.
-pub(crate) async fn fetch(
-    transport: &dyn Transport,
-    from: &Peer,
-    request: FetchRequest,
-    scratch: &Scratch,
-    limit: Duration,
-) -> Result<ReceivedSnapshot, io::Error> {
-    let call = |body| transport.call(from, Method::FetchSnapshot, body, limit);
-    fetch_by(&call, request, scratch).await
-}
-
-/// The same with a function that calls [`Method::FetchSnapshot`].
+/// Receives the state of a member by a function that calls [`crate::Method::FetchSnapshot`].
+/// `request` begins the transfer.
 pub(crate) async fn fetch_by<'a>(
     call: &'a (dyn Fn(Bytes) -> BoxFuture<'a, Result<Bytes, CallError>> + Sync),
     request: FetchRequest,

@@ -20,7 +20,7 @@ mod traffic;
 mod writer;
 
 pub(crate) use checksums::Checksums;
-pub(crate) use fetch::{FRAME, fetch, fetch_by};
+pub(crate) use fetch::{FRAME, fetch_by};
 pub(crate) use receiver::{ReceivedSnapshot, SnapshotReceiver, receive_in_place};
 pub(crate) use sender::OutgoingSnapshot;
 pub use traffic::SnapshotTraffic;

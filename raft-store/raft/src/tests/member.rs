@@ -1,17 +1,18 @@
 //! A member in the simulated world, with a database and a transport supplied by the test.
 
 use crate::consensus::{Consensus, Parts};
+use crate::error::Error;
 use crate::options::{Options, Retention, Timing};
 use crate::transport::{CallError, Inbound, Method, Peer, Transport};
 use crate::types::{TypeConfig, Vote};
-use crate::wire::{self, Envelope};
+use crate::wire::{self, Envelope, HelloResponse};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use openraft::raft::AppendEntriesRequest;
 use quorate_log::{Identity, RaftLog};
 use quorate_mvcc::{MemoryDb, Mvcc, StateDb};
-use quorate_seams::{Host, Seams, SharedClock, SimDisk, World};
+use quorate_seams::{Clock, Host, ManualClock, Seams, SharedClock, SimDisk, World};
 use quorate_types::{ClusterId, MemberId};
 use std::path::Path;
 use std::sync::Arc;
@@ -118,11 +119,22 @@ impl Stage {
         db: impl StateDb,
         transport: impl Transport,
     ) -> (Consensus, RaftLog) {
+        (self.try_start(options, log.clone(), db, transport).await.unwrap(), log)
+    }
+
+    /// The same for a start that may be refused.
+    pub(crate) async fn try_start(
+        &self,
+        options: Options,
+        log: RaftLog,
+        db: impl StateDb,
+        transport: impl Transport,
+    ) -> Result<Consensus, Error> {
         let disk = SimDisk::new().shared();
         let state = Mvcc::open(Arc::new(db), quorate_mvcc::Options::default()).unwrap();
         let seams = Seams { clock: self.clock(), random: self.world.random("member"), disk };
-        let parts = Parts { log: log.clone(), state, transport: Arc::new(transport), seams };
-        (Consensus::start(options, parts).await.unwrap(), log)
+        let parts = Parts { log, state, transport: Arc::new(transport), seams };
+        Consensus::start(options, parts).await
     }
 
     /// Makes a member follow another one, once it knows the incarnation of that one's log.
@@ -135,6 +147,13 @@ impl Stage {
         let mut known = consensus.leadership();
         known.wait_for(|view| view.leader == Some(leader)).await.unwrap();
     }
+}
+
+/// The answer to [`Method::Hello`] of a running member whose log is empty and has this incarnation.
+pub(crate) fn hello_answer(incarnation: u64) -> Bytes {
+    let answer = wire::encode_hello_response(&HelloResponse::new(incarnation, false, None));
+    let now = ManualClock::new().wall();
+    wire::fitness::complete_hello(&answer, Bytes::new(), now).unwrap()
 }
 
 /// A request of a leader without entries.

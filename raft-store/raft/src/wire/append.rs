@@ -28,7 +28,7 @@ struct AppendMsg {
     /// The last entry that is durable in the sender's log.
     #[prost(message, optional, tag = "7")]
     durable: Option<LogIdMsg>,
-    /// What the sender has seen of the receiver's log. Older members send none.
+    /// What the sender has seen of the receiver's log.
     #[prost(message, optional, tag = "15")]
     seen: Option<SeenMsg>,
 }
@@ -107,7 +107,7 @@ pub(crate) fn decode_append(
 struct AppendReplyMsg {
     #[prost(oneof = "ReplyKind", tags = "1, 2, 3")]
     kind: Option<ReplyKind>,
-    /// With a conflict: spares the leader a search of many round trips. Older members send none.
+    /// With a conflict: spares the leader a search of many round trips.
     #[prost(message, optional, tag = "4")]
     hint: Option<HintMsg>,
 }

@@ -1,4 +1,4 @@
-//! The messages of [`crate::fitness`]. All are fields that are appended to other messages, where earlier releases skip
+//! The messages of [`crate::fitness`]. All are fields that are appended to other messages, whose own decoders skip
 //! them.
 
 use super::{WireError, decode, encode_message};

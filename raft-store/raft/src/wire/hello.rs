@@ -4,7 +4,7 @@ use super::entry::LogIdMsg;
 use super::{WireError, decode, encode_message};
 use crate::types::{LogId, LogProgress};
 use bytes::Bytes;
-use quorate_mvcc::{FIRST_RELEASE, supported_version};
+use quorate_mvcc::supported_version;
 
 /// The request of `Method::Hello`. Empty if the caller does not want its own log compared.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
@@ -29,7 +29,7 @@ pub(crate) struct HelloResponse {
     /// The highest progress of the caller's log that it knows of.
     #[prost(message, optional, tag = "3")]
     seen: Option<SeenMsg>,
-    /// The newest format version that it supports; 0 from members of the first release.
+    /// The newest format version that it supports; 0 from release 0.1.0.
     #[prost(uint32, tag = "4")]
     version: u32,
 }
@@ -62,7 +62,7 @@ impl HelloResponse {
 
     /// The newest format version that the replying member supports.
     pub(crate) fn version(&self) -> u8 {
-        u8::try_from(self.version).unwrap_or(u8::MAX).max(FIRST_RELEASE)
+        u8::try_from(self.version).unwrap_or(u8::MAX)
     }
 
     /// The highest progress of the caller's log that the replying member knows of.

@@ -13,7 +13,7 @@ struct ReplyMsg {
     /// member.
     #[prost(uint64, tag = "4")]
     index: u64,
-    /// The incarnation of the replying member's log; 0 from an older member.
+    /// The incarnation of the replying member's log; 0 for none.
     #[prost(fixed64, tag = "5")]
     incarnation: u64,
 }

@@ -6,8 +6,7 @@ use crate::types::Vote;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Begins the first frame of a stream that names its lineage. No protobuf message begins with it,
-/// so earlier releases refuse such a stream.
+/// Begins the first frame of a stream that names its lineage. No protobuf message begins with it.
 const STREAM_MARK: u8 = 0;
 
 /// The members that have begun a lineage; none for that of a cluster as it was first formed.
@@ -55,12 +54,9 @@ pub(crate) struct Report {
     /// receiver is no member.
     #[prost(fixed64, optional, tag = "5")]
     pub(crate) recorded: Option<u64>,
-    /// Whether its log is empty and its release knows no lineages, so that it cannot join one.
-    #[prost(bool, tag = "6")]
-    pub(crate) cannot_join: bool,
 }
 
-/// Fields that are appended to other messages, where earlier releases skip them.
+/// Fields that are appended to other messages, whose own decoders skip them.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 struct TrailerMsg {
     /// After the vote in the log.

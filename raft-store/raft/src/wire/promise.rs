@@ -1,5 +1,4 @@
-//! The promise of [`crate::leader_lease`]: a field that is appended to the answer to a heartbeat, where
-//! earlier releases skip it.
+//! The promise of [`crate::leader_lease`]: a field that is appended to the answer to a heartbeat.
 
 use super::{decode, encode_message};
 use bytes::Bytes;

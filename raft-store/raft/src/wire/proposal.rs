@@ -1,7 +1,6 @@
 //! A command that is forwarded to the leader, with its flow and the time that it has left.
 //!
-//! It travels as a call of [`Method::Enclosed`] with one more field. Release 0.4.0 skips that, and
-//! sees a plain [`Method::Propose`].
+//! It travels as a call of [`Method::Enclosed`] with one more field.
 
 use super::{WireError, decode, encode_message};
 use crate::overload::{Flow, FlowOrigin};
@@ -9,11 +8,8 @@ use crate::transport::Method;
 use bytes::Bytes;
 use std::time::Duration;
 
-/// The cluster version from which on all members take [`Method::Enclosed`].
-pub(crate) const TICKETS_SINCE: u8 = 6;
-
-/// What the leader's queue needs to know of a forwarded command. The default is for a command
-/// from an earlier release.
+/// What the leader's queue needs to know of a forwarded command. The default is for a plain
+/// [`Method::Propose`], which release 0.5 sends until its state has cluster version 6.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub(crate) struct Ticket {
     /// See [`FlowOrigin::Remote`].
@@ -76,7 +72,7 @@ mod tests {
     use crate::wire::lineage::{Founders, decode_call, encode_call};
 
     #[test]
-    fn a_reader_without_tickets_sees_a_plain_proposal_in_any_lineage() {
+    fn a_ticket_travels_with_its_command_in_any_lineage() {
         let ticket = Ticket::new(Flow::SYSTEM, 7, Duration::from_secs(3));
         let command = Bytes::from_static(b"command");
         for founders in [Founders::default(), Founders { nonces: [(1, 2)].into() }] {

@@ -45,21 +45,7 @@ fn votes_survive_the_round_trip_and_are_never_empty() {
     }
     let mut request = VoteRequest::new(Vote::new(3, 1), Some(log_id(2, 9)));
     request.leadership_transfer_from = Some(Vote::new_committed(2, 3));
-    assert_eq!(
-        decode_vote_request(encode_vote_request(&request, 5), Vote::new(1, 1)).unwrap(),
-        (5, request)
-    );
-}
-
-#[test]
-fn a_transfer_that_names_no_leader_overrides_only_the_term_before_it() {
-    // Member 1 stands in term 3, with the flag alone.
-    let older = Bytes::from_static(b"\x0a\x04\x08\x03\x10\x01\x18\x01");
-    let decoded =
-        |term| decode_vote_request(older.clone(), Vote::new_committed(term, 2)).unwrap().1;
-    assert_eq!(decoded(2).leadership_transfer_from, Some(Vote::new_committed(2, 2)));
-    assert_eq!(decoded(1).leadership_transfer_from, None);
-    assert!(encode_vote_request(&decoded(2), 0).starts_with(&older), "older members need the flag");
+    assert_eq!(decode_vote_request(encode_vote_request(&request, 5)).unwrap(), (5, request));
 }
 
 #[test]
@@ -106,10 +92,6 @@ fn hello_messages_round_trip() {
         assert_eq!((decoded.incarnation, decoded.initialized, decoded.seen()), (7, true, seen));
         assert_eq!(decoded.version(), quorate_mvcc::supported_version());
     }
-    // As sent by members of the first release.
-    let silent =
-        decode_hello_response(Bytes::from_static(b"\x09\x07\0\0\0\0\0\0\0\x10\x01")).unwrap();
-    assert_eq!((silent.incarnation, silent.version()), (7, quorate_mvcc::FIRST_RELEASE));
 }
 
 #[test]

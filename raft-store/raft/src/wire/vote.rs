@@ -67,16 +67,14 @@ struct ElectionMsg {
     vote: Option<VoteMsg>,
     #[prost(message, optional, tag = "2")]
     last: Option<LogIdMsg>,
-    /// In a request: this election is a leadership transfer.
-    #[prost(bool, tag = "3")]
-    transfer: bool,
+    // Release 0.5 also sets a flag with the tag 3 beside `transfer_from`.
     /// In a reply: whether the vote is granted.
     #[prost(bool, tag = "4")]
     granted: bool,
     /// In a request: the incarnation of the log that it is for; 0 for any.
     #[prost(fixed64, tag = "5")]
     incarnation: u64,
-    /// With `transfer`: the leader that has asked for it. Older members send only the flag.
+    /// In a request: the leader that has asked for this election, to transfer its leadership.
     #[prost(message, optional, tag = "6")]
     transfer_from: Option<VoteMsg>,
 }
@@ -85,25 +83,20 @@ pub(crate) fn encode_vote_request(request: &VoteRequest<TypeConfig>, incarnation
     encode_message(&ElectionMsg {
         vote: Some((&request.vote).into()),
         last: request.last_log_id.as_ref().map(LogIdMsg::from),
-        transfer: request.leadership_transfer_from.is_some(),
         transfer_from: request.leadership_transfer_from.as_ref().map(VoteMsg::from),
         granted: false,
         incarnation,
     })
 }
 
-/// Decodes a vote request and the incarnation of the log that it is for. `own` is the receiver's
-/// vote: a transfer that names no leader comes from that of the term before it.
+/// Decodes a vote request and the incarnation of the log that it is for.
 pub(crate) fn decode_vote_request(
     bytes: Bytes,
-    own: Vote,
 ) -> Result<(u64, VoteRequest<TypeConfig>), WireError> {
     let message: ElectionMsg = decode("vote request", bytes)?;
     let vote: Vote = required("vote request", "vote", message.vote)?.into();
     let mut request = VoteRequest::new(vote, message.last.map(LogId::from));
-    let follows = vote.leader_id.term.checked_sub(1) == Some(own.leader_id.term);
-    let implied = (message.transfer && follows).then_some(own);
-    request.leadership_transfer_from = message.transfer_from.map(Vote::from).or(implied);
+    request.leadership_transfer_from = message.transfer_from.map(Vote::from);
     Ok((message.incarnation, request))
 }
 
@@ -111,7 +104,6 @@ pub(crate) fn encode_vote_reply(reply: &VoteResponse<TypeConfig>) -> Bytes {
     encode_message(&ElectionMsg {
         vote: Some((&reply.vote).into()),
         last: reply.last_log_id.as_ref().map(LogIdMsg::from),
-        transfer: false,
         transfer_from: None,
         granted: reply.vote_granted,
         incarnation: 0,

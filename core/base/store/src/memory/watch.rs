@@ -44,7 +44,7 @@ pub(super) fn open(shared: Arc<SharedState>, request: WatchRequest) -> WatchStre
         from => from,
     };
     let changed = shared.subscribe();
-    let progress_requests = request.bell.as_ref().map(ProgressRequester::listen);
+    let progress_requests = request.progress_requester.as_ref().map(ProgressRequester::listen);
     let ready = VecDeque::new();
     let cursor = Cursor {
         shared,

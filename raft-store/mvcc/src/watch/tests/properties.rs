@@ -33,8 +33,19 @@ fn watcher() -> impl Strategy<Value = (WatchRequest, usize)> {
     (range(), 1i64..20, 1usize..8, any::<[bool; 2]>(), without, fragment).prop_map(
         |(range, from, pace, [progress, prev_kv], without, fragment)| {
             let from = Revision(from);
-            let bell = None;
-            (WatchRequest { range, from, progress, prev_kv, without, fragment, bell }, pace)
+            let progress_requester = None;
+            (
+                WatchRequest {
+                    range,
+                    from,
+                    progress,
+                    prev_kv,
+                    without,
+                    fragment,
+                    progress_requester,
+                },
+                pace,
+            )
         },
     )
 }

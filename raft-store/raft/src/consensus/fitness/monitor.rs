@@ -7,7 +7,7 @@ use super::probe::unreachable;
 use super::verdict::{Cause, Situation, Verdict, Voter};
 use crate::backlog::Backlog;
 use crate::fitness::Report;
-use crate::fitness::wait::{Peak, Standstill};
+use crate::fitness::wait::{Peak, StallTimer};
 use crate::node::RaftNode;
 use crate::node::leadership::LeadershipWatch;
 use crate::wire::decode_vote;
@@ -42,7 +42,7 @@ pub(crate) struct Monitor {
     started: Moment,
     log_peak: Peak,
     state_peak: Peak,
-    apply: Standstill,
+    apply: StallTimer,
     /// The wait that was last logged.
     logged_wait: Duration,
     /// The last entry that each follower had at the last look.
@@ -68,7 +68,7 @@ impl Monitor {
             started,
             log_peak: Peak::default(),
             state_peak: Peak::default(),
-            apply: Standstill::default(),
+            apply: StallTimer::default(),
             logged_wait: Duration::ZERO,
             matched: BTreeMap::new(),
             committed: [None; 2],

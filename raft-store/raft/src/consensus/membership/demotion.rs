@@ -1,7 +1,7 @@
 //! Turns a voter into a learner, which keeps its data and can be promoted again.
 //!
-//! Only the leader decides on this, so the request is never forwarded. To other members, also those
-//! of earlier releases, the result is a membership like any other.
+//! Only the leader decides on this, so the request is never forwarded. To other members, the
+//! result is a membership like any other.
 
 use super::Members;
 use super::plan::Plan;

@@ -22,7 +22,7 @@ pub(super) enum Answer {
 /// In a request, this follows the fields of the change; an answer consists of it alone.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 struct SeenMsg {
-    /// The log id of the newest membership that the sender knows; older members do not send it.
+    /// The log id of the newest membership that the sender knows.
     #[prost(message, optional, tag = "15")]
     membership: Option<LogIdMsg>,
 }
@@ -63,7 +63,7 @@ fn decode_seen(body: &Bytes) -> Result<Option<LogId>, WireError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::member::simulate;
+    use crate::tests::member::{hello_answer, simulate};
     use crate::transport::{CallError, Method, Peer, Transport};
     use crate::types::attempt::Attempt;
     use crate::types::log_id;
@@ -109,9 +109,7 @@ mod tests {
             _: Duration,
         ) -> Result<Bytes, CallError> {
             match method {
-                Method::Hello => {
-                    Ok(wire::encode_hello_response(&wire::HelloResponse::new(7, false, None)))
-                }
+                Method::Hello => Ok(hello_answer(7)),
                 Method::ChangeMembers => self.change(to),
                 _ => unreachable(to),
             }

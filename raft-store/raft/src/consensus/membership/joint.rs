@@ -1,9 +1,9 @@
 //! Leaves joint consensus after an unfinished change of voters.
 //!
-//! One voter is added or removed in a single entry. Leaders of earlier releases take two steps:
-//! joint consensus, which needs a majority of the old voters and one of the new voters, and then the
-//! new voters alone. If such a leader fails in between, the cluster would need both majorities
-//! forever. So whichever member leads takes the second step.
+//! One voter is added or removed in a single entry. But a stored log may end in the first of two
+//! steps: joint consensus, which needs a majority of the old voters and one of the new voters, and
+//! then the new voters alone. The cluster would need both majorities forever, so whichever member
+//! leads takes the second step.
 
 use super::Members;
 use openraft::ChangeMembers;

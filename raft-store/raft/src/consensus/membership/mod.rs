@@ -318,7 +318,7 @@ impl Consensus {
                 (Answer::Outdated(_), Some(certainty)) => {
                     let reason =
                         "the membership has changed since this change was requested".to_owned();
-                    return Err(Error::Unavailable { reason, certainty }.into());
+                    return Err(Error::unavailable_with(reason, certainty).into());
                 }
             }
         }

@@ -89,7 +89,7 @@ fn behind() -> (FaultyDb, Arc<AtomicBool>, Sender<()>) {
 fn batch(index: u64, command: &Command, bytes: usize) -> Batch {
     let kind = EntryKind::Command(command.encode().unwrap());
     let entries = vec![ApplyEntry { index: LogIndex(index), term: Term(1), kind }];
-    Batch { entries, responders: vec![None], bytes, compared: None }
+    Batch { entries, responders: vec![None], bytes }
 }
 
 fn put() -> Command {

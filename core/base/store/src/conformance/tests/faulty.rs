@@ -414,8 +414,10 @@ impl crate::wrapper::StoreWrapper for FaultyStore {
             Some(F::WatchIgnoresFilter) => request.without.clear(),
             Some(F::WatchTellsPrevKvUnasked) => request.prev_kv = true,
             Some(F::WatchDoesNotFragment) => request.fragment = 0,
-            Some(F::ProgressRequestIsIgnored) => request.bell = None,
-            Some(F::ProgressRequestReachesAll) => request.bell = Some(self.requester.clone()),
+            Some(F::ProgressRequestIsIgnored) => request.progress_requester = None,
+            Some(F::ProgressRequestReachesAll) => {
+                request.progress_requester = Some(self.requester.clone());
+            }
             _ => {}
         }
         let spoiler = Self::new(Arc::clone(&self.inner), self.fault);

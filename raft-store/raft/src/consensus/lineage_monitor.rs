@@ -8,10 +8,9 @@ use crate::node::RaftNode;
 use crate::node::applier::Fault;
 use crate::node::log_store::completion;
 use crate::peers::PROBE_TIMEOUT;
-use crate::state_handle::WeakStateHandle;
 use crate::transport::{Lane, Method, Peer, Transport};
+use crate::wire::WireError;
 use crate::wire::lineage::{Lineage, Report, append_report, decode_report};
-use crate::wire::{WireError, decode_hello_response};
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use quorate_seams::SharedRandom;
@@ -22,16 +21,12 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use tokio::sync::Notify;
 
-/// The cluster version from which every member knows lineages.
-const LINEAGE_VERSION: u8 = 6;
-
 #[derive(Debug)]
-pub(crate) struct Survey {
+pub(crate) struct LineageMonitor {
     pub(crate) node: Arc<RaftNode>,
     pub(crate) fence: Arc<Fence>,
     /// Reaches members of any lineage.
     pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) state: WeakStateHandle,
     /// That of this member's log.
     pub(crate) incarnation: u64,
     /// The latest of each member.
@@ -39,7 +34,7 @@ pub(crate) struct Survey {
     pub(crate) reported: Notify,
 }
 
-impl Survey {
+impl LineageMonitor {
     /// Takes note of the report in a request, if it has one. Returns this member's own.
     pub(crate) fn answer(&self, request: Bytes) -> Result<Report, WireError> {
         let Some(theirs) = decode_report(request)? else { return Ok(self.report(None)) };
@@ -110,7 +105,6 @@ impl Survey {
             lineage: self.fence.lineage(),
             has_majority: is_majority(members.membership(), |id| !missing.contains_key(&id)),
             recorded: to.and_then(|id| members.get_node(&id)).map(|node| node.incarnation),
-            cannot_join: false,
         }
     }
 
@@ -119,7 +113,7 @@ impl Survey {
         let id = peer.id.0;
         let request = append_report(Bytes::new(), self.report(Some(id)));
         let reply = self.transport.call(&peer, Method::Hello, request, PROBE_TIMEOUT).await;
-        match reply.ok().and_then(|reply| report_in(id, reply)) {
+        match reply.ok().and_then(|reply| decode_report(reply).ok().flatten()) {
             Some(report) => self.reports.lock().insert(id, report),
             None => self.reports.lock().remove(&id),
         };
@@ -132,29 +126,17 @@ impl Survey {
         let members = self.node.membership();
         let label = |id| members.get_node(&id).cloned().unwrap_or_default().label(id);
         let reports = self.reports.lock().clone();
-        let version = self.state.upgrade().map_or(LINEAGE_VERSION, |state| state.version());
         let evidence = Evidence {
             id: self.node.id().0,
-            incarnation: self.incarnation,
             own: &own,
             members: members.membership(),
             reports: &reports,
-            may_downgrade: version < LINEAGE_VERSION,
             now: self.node.clock.wall().as_millis(),
         };
         match evidence.verdict() {
             Some(Verdict::Enter(lineage)) => {
                 tracing::info!("this member enters the new lineage of its cluster");
                 self.save(lineage).await
-            }
-            Some(Verdict::Revert(id)) => {
-                tracing::warn!(
-                    "member {} has no lineage, because the cluster includes release 0.3.0 or an \
-                     earlier one: members from before the last restore or force-new-cluster are \
-                     no longer refused, and must not be started",
-                    label(id)
-                );
-                self.save(Lineage { is_pending: false, ..own.successor() }).await
             }
             Some(Verdict::End(id)) => Err(format!(
                 "it is refused by member {}, which belongs to another lineage: the cluster was \
@@ -181,22 +163,6 @@ impl Survey {
         self.fence.enforce(lineage);
         Ok(())
     }
-}
-
-/// The report in a reply to [`Method::Hello`], or what follows from the reply of an earlier release.
-fn report_in(member: u64, reply: Bytes) -> Option<Report> {
-    if let Some(report) = decode_report(reply.clone()).ok()? {
-        return Some(report);
-    }
-    let hello = decode_hello_response(reply).ok()?;
-    // A member that is still starting names no log.
-    (hello.incarnation != 0).then(|| Report {
-        member,
-        incarnation: hello.incarnation,
-        lineage: Some(Lineage::default()),
-        cannot_join: !hello.initialized,
-        ..Report::default()
-    })
 }
 
 fn warn_of_stranger(own: &Lineage, member: &str) {

@@ -7,8 +7,9 @@
 //!
 //! Invariant: a digest is durable before its entry is written to the state or answered.
 
-use crate::{Digest, Error, Machines};
-use bytes::{Buf, BufMut, Bytes};
+use super::recorder::{ComputedEntry, Digest};
+use crate::{Error, Machines};
+use bytes::{Buf, BufMut};
 use quorate_seams::disk::{self, Open, SharedDisk};
 use quorate_types::{LogIndex, Revision, Term};
 use std::collections::BTreeMap;
@@ -18,17 +19,6 @@ use std::path::PathBuf;
 const RECORD_BYTES: usize = 32;
 /// The file is rewritten once it has this many records that the durable state makes needless.
 const NEEDLESS_RECORDS: usize = 4096;
-
-/// An entry that has run the application's code.
-#[derive(Debug)]
-pub(crate) struct ComputedEntry {
-    pub(crate) index: LogIndex,
-    pub(crate) term: Term,
-    pub(crate) digest: Digest,
-    pub(crate) commands: Bytes,
-    /// What a machine has passed to [`crate::MachineView::report_unreadable`].
-    pub(crate) unreadable: Option<String>,
-}
 
 /// The file of digests; see [`crate::Mvcc::guard_replay`].
 #[derive(Debug)]
@@ -66,7 +56,7 @@ impl DigestLog {
     }
 
     /// Refuses a result that may differ from the one that the entry had before.
-    pub(crate) fn check(&self, entry: &ComputedEntry, machines: &Machines) -> Result<(), Error> {
+    pub(super) fn check(&self, entry: &ComputedEntry, machines: &Machines) -> Result<(), Error> {
         let reason = match (self.digests.get(&(entry.index, entry.term)), &entry.unreadable) {
             (Some(before), _) if *before == entry.digest => return Ok(()),
             (_, Some(reason)) if Some(entry.index) <= self.replay_end => reason.clone(),
@@ -80,7 +70,7 @@ impl DigestLog {
     }
 
     /// Makes the digests of entries durable, and forgets those that are never replayed again.
-    pub(crate) fn record(
+    pub(super) fn record(
         &mut self,
         entries: &[ComputedEntry],
         durable: Option<LogIndex>,
@@ -143,6 +133,7 @@ fn decode(incarnation: u64, record: &[u8]) -> Option<((LogIndex, Term), Digest)>
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bytes::Bytes;
     use quorate_seams::Seams;
 
     fn entry(index: u64, checksum: u32) -> ComputedEntry {
