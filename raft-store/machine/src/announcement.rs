@@ -182,7 +182,7 @@ impl Announcer {
     }
 }
 
-/// Whose announcement this is. Release 0.4.0 has no lease in the key.
+/// Whose announcement this is. A key that release 0.4.0 has left, until its lease expires, does not end in the lease.
 pub(crate) fn instance_name(kv: &KeyValue) -> &[u8] {
     let rest = &kv.key[INSTANCES.len()..];
     rest.strip_suffix(format!("/{:x}", kv.lease.0).as_bytes()).unwrap_or(rest)

@@ -10,7 +10,7 @@ use crate::requests::Requests;
 use crate::schema::Declared;
 use crate::source::{Source, Writes};
 use crate::tables::{RowEdit, RowWrite, TableTypes};
-use crate::waiting::{Lines, Recording};
+use crate::waiting::{Recording, WaitQueues};
 use crate::wire::{Envelope, FOREIGN, Kind, Mode, Outcome};
 use crate::{Schema, State, StateMachine, encode, versions};
 use bytes::Bytes;
@@ -34,7 +34,7 @@ pub(crate) struct Registered {
     pub(crate) table_types: TableTypes,
     pub(crate) remembered_requests: u64,
     /// The commands of this process that wait.
-    pub(crate) lines: Lines,
+    pub(crate) queues: WaitQueues,
     run: Box<Run>,
 }
 
@@ -63,7 +63,7 @@ impl Registered {
             schema: Schema::collect(Arc::clone(&machine)),
             table_types: TableTypes::default(),
             remembered_requests: M::REMEMBERED_REQUESTS,
-            lines: Lines::default(),
+            queues: WaitQueues::default(),
             run: Box::new(move |draft, body| run(&*machine, draft, body)),
         }
     }
@@ -82,7 +82,7 @@ impl Registered {
             return Ok(maintenance.apply(Draft::new(source, self, active)));
         }
         let command = match Envelope::decode(command) {
-            // Where every member runs a command, all must refuse what earlier releases refuse.
+            // Releases that logged their commands refused the other modes; see `crate::replay`.
             Some(command) if command.mode == Mode::Plain || source.runs_on_leader() => command,
             _ => return Ok(Effects::none(Kind::Refused, FOREIGN)),
         };

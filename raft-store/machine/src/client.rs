@@ -3,7 +3,7 @@
 use crate::apply::Registered;
 use crate::readiness::Retry;
 use crate::versions::{self, Versions};
-use crate::wire::{self, Envelope, Kind, Outcome};
+use crate::wire::{self, Envelope, Outcome};
 use crate::{Error, Event, Fence, Proposer, RequestId, RuntimeMetrics, StateMachine, outdated};
 use bytes::{Buf, Bytes};
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
@@ -127,9 +127,7 @@ impl<M: StateMachine> Client<M> {
                     match self.propose(command.clone()).await {
                         Ok(outcome) => match unknown {
                             // An earlier attempt may still arrive, and nothing would keep it out.
-                            Some(error)
-                                if outcome.is_provisional() || outcome.is_unknown_mode() =>
-                            {
+                            Some(error) if outcome.is_provisional() => {
                                 return Err(Error::Store(error));
                             }
                             _ => return Ok(outcome),
@@ -289,19 +287,11 @@ impl<M: StateMachine> Client<M> {
         Self { proposer, ..self }
     }
 
-    /// Sends a command, and again while the machine is not ready for it. Beside members of an earlier release, it is sent
-    /// in their format.
-    async fn propose(&self, mut command: Bytes) -> Result<Outcome, quorate_store::Error> {
+    /// Sends a command, and again while the machine is not ready for it.
+    async fn propose(&self, command: Bytes) -> Result<Outcome, quorate_store::Error> {
         let mut retry = Retry::new(&**self.clock(), self.activation_timeout);
         loop {
-            let mut outcome = Outcome(self.proposer.propose(M::NAME, command.clone()).await?.1);
-            if outcome.kind() == Kind::TooNew {
-                if let Some(legacy) = Envelope::to_legacy::<M>(&command) {
-                    command = legacy;
-                    continue;
-                }
-                outcome = Outcome::new(Kind::NotReady, outcome.body());
-            }
+            let outcome = Outcome(self.proposer.propose(M::NAME, command.clone()).await?.1);
             if !retry.pause_after(&outcome).await {
                 return Ok(outdated::explain(&**self.store(), self.machine(), outcome).await);
             }

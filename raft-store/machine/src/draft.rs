@@ -88,7 +88,7 @@ impl<'a> Draft<'a> {
         Origin { time: self.time(), resets, has_read_time: self.has_read_time.get() }
     }
 
-    /// Fails a command that runs on every member.
+    /// Fails a command that is in the log; see [`crate::replay`].
     pub(crate) fn require_leader(&self) {
         if !self.overlay.runs_on_leader() {
             let reason = "tables, timers and the time need cluster version 6: upgrade all members";

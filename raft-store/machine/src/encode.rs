@@ -1,13 +1,10 @@
 //! Encodes commands, answers and the values of the map, as JSON or as [`tagged`] binary values.
 //!
-//! A machine without a map prefers the binary form. One with a map accepts and refuses what JSON does, as in every release,
-//! and uses the binary form only where that saves much space.
-//!
-//! Invariant: beside a member of an earlier release, the result is the one of that release, down to the text of an error.
+//! A machine without a map prefers the binary form. One with a map accepts and refuses what JSON does, and uses
+//! the binary form only where that saves much space. For commands that are in the log, see [`crate::replay`].
 
-use crate::StateMachine;
 use crate::source::Source;
-use crate::versions::{EXACT, READ_BACK, all_publish};
+use crate::{StateMachine, replay};
 use quorate_codec::json::ErrorKind;
 use quorate_codec::tagged;
 use serde::Serialize;
@@ -38,13 +35,7 @@ pub(crate) fn value<T: Serialize + DeserializeOwned>(
     value: &T,
 ) -> serde_json::Result<Vec<u8>> {
     match quorate_codec::json::to_vec(value) {
-        Err(_) if !all_publish(source, EXACT) => {
-            let json = serde_json::to_vec(value)?;
-            if all_publish(source, READ_BACK) {
-                serde_json::from_slice::<T>(&json)?;
-            }
-            Ok(json)
-        }
+        Err(_) if !replay::is_exact(source) => replay::inexact_value(source, value),
         Ok(json) if source.runs_on_leader() => Ok(shorten(json, value)),
         exact => exact.map_err(quorate_codec::json::Error::into_serde),
     }
@@ -62,7 +53,7 @@ pub(crate) fn answer<T: Serialize + DeserializeOwned>(
     match catch_unwind(AssertUnwindSafe(|| quorate_codec::json::to_vec(answer))) {
         Ok(Ok(json)) if source.runs_on_leader() => Ok(shorten(json, answer)),
         Ok(Ok(json)) => Ok(json),
-        Ok(Err(error)) if error.kind == ErrorKind::Altered && all_publish(source, EXACT) => {
+        Ok(Err(error)) if error.kind == ErrorKind::Altered && replay::is_exact(source) => {
             Err(error.into_serde())
         }
         _ => serde_json::to_vec(answer),
@@ -80,37 +71,4 @@ fn shorten<T: Serialize + DeserializeOwned>(json: Vec<u8>, value: &T) -> Vec<u8>
 /// The binary form, unless the application's serde code fails or panics on it.
 fn binary<T: Serialize + DeserializeOwned>(value: &T) -> Option<Vec<u8>> {
     catch_unwind(AssertUnwindSafe(|| tagged::to_vec(value))).ok()?.ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::keys::MEMBERS;
-    use crate::memory::Replica;
-
-    #[test]
-    fn a_value_is_refused_only_as_the_oldest_member_refuses_it() {
-        let outcomes = |oldest: &'static str| {
-            let mut source = Replica::default();
-            source
-                .keys
-                .insert(format!("{MEMBERS}1").into(), r#"{"/exact":0,"/read-back":0}"#.into());
-            source.keys.insert(format!("{MEMBERS}2").into(), oldest.into());
-            let infinite = [Some(f64::INFINITY)];
-            let all = [
-                value(&source, &[f64::NAN]),
-                value(&source, &infinite),
-                answer(&source, &infinite, false),
-            ];
-            all.map(|it| {
-                it.map_or_else(|error| error.to_string(), |json| String::from_utf8(json).unwrap())
-            })
-        };
-        let unreadable = "invalid type: null, expected f64 at line 1 column 5";
-        let altered = "[0]: Some(inf) would be read back as None";
-        assert_eq!(outcomes("{}"), ["[null]"; 3]);
-        assert_eq!(outcomes(r#"{"/read-back":0}"#), [unreadable, "[null]", "[null]"]);
-        let named = format!("[0]: cannot be read back: {unreadable}");
-        assert_eq!(outcomes(r#"{"/exact":0,"/read-back":0}"#), [named.as_str(), altered, altered]);
-    }
 }

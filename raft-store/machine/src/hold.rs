@@ -1,7 +1,6 @@
 //! An operator keeps the active version of a machine where it is.
 //!
-//! A hold is stored like the announcement of an instance that supports no more and never stops, so a leader of release 0.4.0
-//! respects it too.
+//! A hold is stored like the announcement of an instance that supports no more and never stops.
 
 use crate::keys::{HOLDS, hold};
 use crate::versions::Versions;

@@ -77,6 +77,7 @@ mod query;
 mod raft;
 mod readiness;
 mod reconcile;
+mod replay;
 mod requests;
 mod reset;
 mod row_writes;

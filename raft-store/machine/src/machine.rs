@@ -53,9 +53,6 @@ pub trait StateMachine: Send + Sync + 'static {
     /// the command may run again. So it must change nothing but `state`. The commands of all machines
     /// wait while it runs.
     ///
-    /// While the cluster has a member of Quorate 0.3 or earlier, every member runs the command, and
-    /// all must reach the same result. [`crate::testing::Determinism`] checks that.
-    ///
     /// # Errors
     /// A rejection discards the changes to `state`. So does a panic.
     fn apply(

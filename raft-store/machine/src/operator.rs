@@ -205,10 +205,6 @@ impl Operator {
         match outcome.kind() {
             Kind::Response => Ok(Edited::Done),
             Kind::Rejection => Ok(Edited::Changed),
-            _ if outcome.is_unknown_mode() => {
-                let reason = "the leader's release cannot mend rows: upgrade it".to_owned();
-                Err(Error::NotReady { machine, reason })
-            }
             _ => Err(outcome.error(machine)),
         }
     }

@@ -22,7 +22,7 @@ const SLOWDOWN: u32 = 20;
 /// two machines to go by, and either may be wrong.
 const MAX_GAP: Duration = Duration::from_secs(120);
 
-/// The value of a machine's key `time`. Release 0.4.0 reads and writes only its first field.
+/// The value of a machine's key `time`. Release 0.4.0 has stored only its first field.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MachineTime {
     pub(crate) time: Timestamp,

@@ -80,7 +80,7 @@ impl<'a> Requests<'a> {
         window: u64,
         writes: &mut Writes,
     ) {
-        // A command that runs on every member must write what earlier releases write.
+        // A logged command must write what it wrote at first; see `crate::replay`.
         let is_on_leader = self.source.runs_on_leader();
         let batch = if writes.len() < MAX_TXN_OPS / 2 { MAX_EXPIRED } else { 1 };
         let mut expired = Vec::new();

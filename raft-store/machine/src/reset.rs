@@ -34,7 +34,7 @@ pub(crate) struct Reset {
     pub(crate) cursor: Bytes,
 }
 
-/// A deadline as it is stored under its key. Release 0.4.0 reads and writes only its first field.
+/// A deadline as it is stored under its key. Release 0.4.0 has stored only its first field.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Deadline {
     pub(crate) time: Timestamp,

@@ -90,10 +90,6 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
         let outcome = self.client.send_once(M::VERSION, &command, &command).await?;
         match outcome.kind() {
             Kind::Response | Kind::Rejection => Ok(outcome),
-            _ if outcome.is_unknown_mode() => {
-                let reason = "the leader's release has no open tables: upgrade it".to_owned();
-                Err(Error::NotReady { machine, reason })
-            }
             _ => Err(outcome.error(machine)),
         }
     }

@@ -40,7 +40,7 @@ pub(crate) trait Source {
         self.revision()
     }
 
-    /// The leader's time; `None` if the command runs on every member.
+    /// The leader's time; `None` for a command that is in the log, see [`crate::replay`].
     fn wall_time(&self) -> Option<WallTime>;
 
     /// The time of a command that finds `stored` under a key. It goes on only on the leader.

@@ -5,7 +5,6 @@
 
 use crate::Error;
 use crate::keys::{ACTIVE, MEMBERS, VERSIONS};
-use crate::source::Source;
 use futures::StreamExt;
 use quorate_store::{
     Compare, CompareOp, CompareTarget, KeyRange, KeyValue, RangeRequest, SharedStore, Store,
@@ -15,18 +14,10 @@ use quorate_types::Revision;
 use std::collections::BTreeMap;
 
 /// Published among the versions of a member that refuses values which cannot be read back. No machine can have this name,
-/// and its version is 0, so it never becomes active and does not prevent a rollback.
+/// and its version is 0, so it never becomes active and does not prevent a rollback. Leaders of release 0.5 look for it.
 pub(crate) const READ_BACK: &str = "/read-back";
 /// The same for values and answers that would be read back as others, and for refusals that name the field.
 pub(crate) const EXACT: &str = "/exact";
-
-/// Whether all members publish one of these. Earlier releases store such values, and a command must have the same result on every
-/// member and in every replay of the log.
-pub(crate) fn all_publish(source: &dyn Source, check: &str) -> bool {
-    source.first(MEMBERS, usize::MAX).iter().all(|(_, json)| {
-        serde_json::from_slice::<BTreeMap<String, u32>>(json).is_ok_and(|it| it.contains_key(check))
-    })
-}
 
 /// Checks that a server with these versions of machines, by name, can run in the cluster; see
 /// [`crate::Machines::versions`].

@@ -21,7 +21,7 @@ const HAS_FENCES: u8 = 2;
 /// What precedes the body of a command with a request id and no fence.
 const HEADER_BYTES: usize = 33;
 
-/// How a command is to be run. Releases up to 0.4.0 refuse all but the first with [`FOREIGN`].
+/// How a command is to be run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
     Plain = 0,
@@ -94,21 +94,6 @@ impl<'a> Envelope<'a> {
         Some(Self { mode, since, sender, id, fences, subjects, body: bytes })
     }
 
-    /// Whether members of releases up to 0.3 can read it.
-    #[cfg(feature = "member")]
-    pub(crate) fn is_legacy(&self) -> bool {
-        self.fences.is_empty() && tagged::strip_tag(self.body).is_none()
-    }
-
-    /// A binary command in the form that members of releases up to 0.3 read; `None` if it has none.
-    pub(crate) fn to_legacy<M: StateMachine>(command: &[u8]) -> Option<Bytes> {
-        let envelope = Envelope::decode(command).filter(|it| it.fences.is_empty())?;
-        let command: M::Command =
-            quorate_codec::from_slice(tagged::strip_tag(envelope.body)?).ok()?;
-        let json = quorate_codec::json::to_vec(&command).ok()?;
-        Some(Envelope { body: &json, ..envelope }.to_bytes())
-    }
-
     pub(crate) fn to_bytes(&self) -> Bytes {
         let mut bytes = Vec::with_capacity(HEADER_BYTES + self.body.len());
         bytes.put_u8(self.mode as u8);
@@ -160,8 +145,6 @@ pub(crate) enum Kind {
     Refused = 3,
     Forgotten = 4,
     Fenced = 5,
-    /// The command was not proposed, because a member may be unable to read it.
-    TooNew = 6,
     Duplicate = 16,
     NotReady = 17,
     Stuck = 18,
@@ -191,11 +174,6 @@ impl Outcome {
         matches!(self.kind(), Kind::NotReady | Kind::Stuck)
     }
 
-    /// Whether the leader's release does not know the command's [`Mode`].
-    pub(crate) fn is_unknown_mode(&self) -> bool {
-        self.kind() == Kind::Refused && self.body() == FOREIGN.as_bytes()
-    }
-
     pub(crate) fn text(&self) -> String {
         String::from_utf8_lossy(self.body()).into_owned()
     }
@@ -207,9 +185,9 @@ impl Outcome {
             Some(2) => Kind::Panicked,
             Some(3) => Kind::Refused,
             Some(5) => Kind::Fenced,
-            Some(6) => Kind::TooNew,
             Some(16) => Kind::Duplicate,
-            Some(17) => Kind::NotReady,
+            // A member of release 0.5 answers with 6 until its state has cluster version 6.
+            Some(6 | 17) => Kind::NotReady,
             Some(18) => Kind::Stuck,
             Some(19) => Kind::InvalidInput,
             Some(32) => Kind::Blocked,
@@ -244,7 +222,7 @@ impl Outcome {
                 Error::Duplicate { machine, table: table.to_owned(), index: index.to_owned() }
             }
             Kind::Fenced => Error::Fenced { machine, key: reason },
-            Kind::NotReady | Kind::TooNew => Error::NotReady { machine, reason },
+            Kind::NotReady => Error::NotReady { machine, reason },
             Kind::InvalidInput => Error::InvalidInput { machine, reason },
             Kind::Stuck => Error::Stuck { machine, reason },
             Kind::Refused | Kind::Response | Kind::Rejection | Kind::Blocked => {

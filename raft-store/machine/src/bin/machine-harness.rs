@@ -1,5 +1,5 @@
 //! One member with a counter as a separate process, for tests of upgrades. `make upgrade` also
-//! compiles this file against the earlier release, so it uses only released API.
+//! compiles this file against the previous release, so it uses only the API of both.
 //!
 //! `machine-harness DIR ID ADDRESS...`, with the addresses of all members; ids begin at 1. For each
 //! line of input it prints `ok ANSWER` or `error REASON`.

@@ -1,7 +1,7 @@
 //! The maintenance that an application asks for.
 
 use super::{Maintenance, Report};
-use crate::wire::{Kind, Outcome};
+use crate::wire::Outcome;
 use crate::{Client, Error, Proposer, StateMachine};
 use std::time::Duration;
 
@@ -14,8 +14,7 @@ impl<M: StateMachine> Client<M> {
     /// are not changed. Commands go on meanwhile, and the client's fences do not apply.
     ///
     /// # Errors
-    /// [`Error::NotReady`] while the leader runs release 0.4.0, or the store failed. It is safe to
-    /// call again, and the leader completes a reset that has begun.
+    /// The store failed. It is safe to call again, and the leader completes a reset that has begun.
     pub async fn reset_time(&self) -> Result<Duration, Error> {
         reset_time(&**self.proposer(), M::NAME).await
     }
@@ -43,10 +42,5 @@ async fn maintain(
     command: Maintenance,
 ) -> Result<Report, Error> {
     let outcome = Outcome(proposer.propose(machine, command.encode()).await?.1);
-    // Only a release that does not know the command refuses it.
-    if outcome.kind() == Kind::Refused {
-        let reason = "the leader's release cannot reset the time: upgrade it".to_owned();
-        return Err(Error::NotReady { machine, reason });
-    }
     Report::decode(machine, &outcome)
 }

@@ -3,7 +3,7 @@
 use super::Stale;
 use super::view::View;
 use crate::Error;
-use quorate_coordination::{Changes, Follower};
+use quorate_coordination::{Changes, RangeWatcher};
 use quorate_seams::spawn_blocking;
 use quorate_types::Revision;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub(super) struct Version<S> {
 pub(super) type Step<S> = (Version<S>, Option<<S as View>::Changes>);
 
 pub(super) struct Feed<S: View> {
-    pub(super) follower: Follower,
+    pub(super) follower: RangeWatcher,
     pub(super) latest: watch::Sender<Version<S>>,
     /// The revision up to which `latest` has all changes.
     pub(super) reached: watch::Sender<Revision>,

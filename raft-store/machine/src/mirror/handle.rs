@@ -4,7 +4,7 @@ use super::feed::{self, Feed, Step, Version};
 use super::view::View;
 use super::{Stale, Tables, Updates};
 use crate::{Client, Error, StateMachine};
-use quorate_coordination::Follower;
+use quorate_coordination::RangeWatcher;
 use quorate_coordination::retry::retry;
 use quorate_seams::{Backoff, SharedClock, Task, spawn, timeout};
 use quorate_store::{ProgressRequester, RangeRequest, SharedStore};
@@ -123,8 +123,9 @@ impl<T: Tables> Mirror<T> {
     ) -> Result<Self, Error> {
         let progress = ProgressRequester::new();
         let mut ranges = empty.ranges().into_iter();
-        let first = Follower::new(Arc::clone(store), ranges.next().expect("a mirror has a table"));
-        let mut follower = ranges.fold(first, Follower::and).with_progress_requester(&progress);
+        let first =
+            RangeWatcher::new(Arc::clone(store), ranges.next().expect("a mirror has a table"));
+        let mut follower = ranges.fold(first, RangeWatcher::and).with_progress_requester(&progress);
 
         let listed = follower.next().await.ok_or_else(feed::stopped)??;
         let reached = watch::Sender::new(listed.revision);

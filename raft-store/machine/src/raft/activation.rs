@@ -45,7 +45,7 @@ async fn step(member: &MemberStore, clock: &dyn Clock, term: Term) -> Result<(),
     let instances = member.range(RangeRequest::prefix(INSTANCES)).await?;
     let (txn, raised) = plan(&versions, &counted(member.id(), &members, &instances), &instances);
     if !txn.success.is_empty() {
-        // So that even the first command of a new cluster is replicated by its effects.
+        // Otherwise a member of release 0.5 would log the first commands of a new cluster.
         member.update_cluster_version().await;
         if member.txn(txn.fenced(Some(term))).await?.succeeded {
             for (name, version) in raised {

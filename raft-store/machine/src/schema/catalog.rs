@@ -20,8 +20,8 @@ pub(crate) struct Catalog {
     /// By [`DeclaredIndex::path`].
     pub(crate) indexes: BTreeMap<String, IndexRecord>,
     pub(crate) migrations: BTreeMap<String, Phase>,
-    /// The indexes that were built again for another type of key. Their records have `unique` inverted: release 0.4.0 knows no
-    /// shapes, but this makes it build the index with its own type instead of misreading it.
+    /// The indexes that were built again for another type of key. Their records have `unique` inverted, which is how
+    /// release 0.5 stores and reads them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) reshaped: BTreeSet<String>,
 }
@@ -30,7 +30,7 @@ pub(crate) struct Catalog {
 pub(crate) struct IndexRecord {
     pub(super) unique: bool,
     pub(crate) phase: Phase,
-    /// Of the index keys. Release 0.4.0 leaves it out whenever it writes the catalog.
+    /// Of the index keys. A catalog that release 0.4.0 has written lacks it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) shape: Option<String>,
 }

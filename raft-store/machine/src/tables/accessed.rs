@@ -85,7 +85,7 @@ impl Draft<'_> {
         } else if self.overlay.runs_on_leader() {
             unknown_fields::keep_tagged::<V>(&old, &row, removed)
         } else {
-            // Every member runs the command, and all must write what earlier releases do.
+            // A logged command must write what it wrote at first; see `crate::replay`.
             Ok(None)
         };
         let kept = kept.map_err(|error| {

@@ -1,4 +1,4 @@
-//! Applies the same commands as different members would, and compares the effects byte by byte.
+//! Applies the same commands with two releases of a machine, and compares the effects byte by byte.
 
 use super::harness::{empty, step};
 use crate::StateMachine;
@@ -8,15 +8,10 @@ use crate::schema::Catalog;
 use crate::wire::{self, Envelope, Kind};
 use bytes::Bytes;
 use quorate_codec::shape;
-use quorate_seams::{Moment, park_for};
 use std::fmt;
-use std::time::Duration;
 
-/// Two keys of a `HashMap` come in the same order every other time.
-const REPLICAS: usize = 32;
-
-/// Checks that members which apply the same commands reach the same state and give the same
-/// answers. It finds only what the given commands reach, so cover every branch of the machine.
+/// Checks that two releases of a machine reach the same state and give the same answers. It finds
+/// only what the given commands reach, so cover every branch of the machine.
 ///
 /// ```
 /// # use quorate_machine::{State, StateMachine, testing::Determinism};
@@ -26,19 +21,19 @@ const REPLICAS: usize = 32;
 /// #     type Command = u8; type Response = (); type Rejection = (); type Value = u8;
 /// #     fn apply(&self, state: &mut State<'_, u8>, n: u8) -> Result<(), ()> { state.put("n", &n); Ok(()) }
 /// # }
-/// Determinism::new(|| Tickets).check([1, 2, 3])?;
+/// # use Tickets as OldTickets;
+/// Determinism::new(|| Tickets).check_upgrade(OldTickets, [1, 2], [3])?;
 /// # Ok::<(), quorate_machine::testing::Divergence>(())
 /// ```
 pub struct Determinism<F> {
     make: F,
-    pause: Duration,
 }
 
-/// A command whose effects differ between two members.
+/// A command whose effects differ between two releases.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error(
-    "command {index} of the machine {machine:?}, {command}, has other effects {cause} at version \
-     {version}: first {expected}, then {found}"
+    "command {index} of the machine {machine:?}, {command}, has other effects in the new release at \
+     version {version} (a change that ignores the active version?): first {expected}, then {found}"
 )]
 #[non_exhaustive]
 pub struct Divergence {
@@ -50,73 +45,20 @@ pub struct Divergence {
     pub index: usize,
     /// The command as JSON.
     pub command: String,
-    /// The circumstances that made a difference.
-    pub cause: Cause,
-    /// Its answer and writes on one member.
+    /// Its answer and writes in the old release.
     pub expected: String,
-    /// Its answer and writes on the other.
+    /// Its answer and writes in the new release.
     pub found: String,
 }
 
-/// How the member that diverged differs from the first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Cause {
-    /// Not at all: look for randomness, a clock, a `HashMap` or a `static`.
-    Repeated,
-    /// It restarted between commands, or applied them again: look for state in `self`.
-    Restarted,
-    /// It applied the commands later: look for a clock.
-    Delayed,
-    /// It runs another release: make the change depend on [`crate::State::version`].
-    Upgraded,
-}
-
 impl<M: StateMachine, F: Fn() -> M> Determinism<F> {
-    /// For the machine that `make` returns; it is called for every start of a member.
+    /// For the new release of a machine, which `make` returns.
     pub fn new(make: F) -> Self {
-        Self { make, pause: Duration::from_secs(1) }
+        Self { make }
     }
 
-    /// Sets how long the last member lags; 1 second by default. A clock with a coarser resolution
-    /// is not found. Zero suits property tests.
-    #[must_use]
-    pub fn pause(mut self, pause: Duration) -> Self {
-        self.pause = pause;
-        self
-    }
-
-    /// Applies the commands to an empty state at every version of the machine, leaving out those
-    /// that a version does not know. Blocks for the pause.
-    ///
-    /// # Errors
-    /// The first command whose effects differ.
-    ///
-    /// # Panics
-    /// A command cannot be encoded.
-    pub fn check(&self, commands: impl IntoIterator<Item = M::Command>) -> Result<(), Divergence> {
-        let (commands, start) = (encode::<M>(commands), || Registered::new((self.make)()));
-        let mut runs = Vec::new();
-        for version in 1..=M::VERSION {
-            let machine = start();
-            let run = Run::record(&machine, version, &commands);
-            for _ in 0..REPLICAS {
-                run.compare(Cause::Repeated, &start(), None)?;
-            }
-            run.compare(Cause::Restarted, &start(), Some(&start))?;
-            run.compare(Cause::Restarted, &machine, None)?;
-            runs.push(run);
-        }
-        let later = Moment::now() + self.pause;
-        while Moment::now() < later {
-            park_for(later - Moment::now());
-        }
-        runs.iter().try_for_each(|run| run.compare(Cause::Delayed, &start(), None))
-    }
-
-    /// Checks that this release behaves as an older one while the versions of that one are active:
-    /// during a rolling upgrade, and when it replays the log from before. Each release gets its own
-    /// commands, and also applies those of the other.
+    /// Checks that this release behaves as an older one while the versions of that one are active,
+    /// as during a rolling upgrade. Each release gets its own commands, and also applies those of the other.
     ///
     /// # Errors
     /// The first command whose effects differ.
@@ -131,83 +73,55 @@ impl<M: StateMachine, F: Fn() -> M> Determinism<F> {
     ) -> Result<(), Divergence> {
         let (old, new) = (Registered::new(old), Registered::new((self.make)()));
         let commands = [encode::<Old>(old_commands), encode::<M>(new_commands)].concat();
-        (1..=Old::VERSION).try_for_each(|version| {
-            Run::record(&old, version, &commands).compare(Cause::Upgraded, &new, None)
-        })
+        (1..=Old::VERSION).try_for_each(|version| compare(&old, &new, version, &commands))
     }
 }
 
 impl<F> fmt::Debug for Determinism<F> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Determinism").field("pause", &self.pause).finish_non_exhaustive()
+        f.debug_struct("Determinism").finish_non_exhaustive()
     }
 }
 
-impl fmt::Display for Cause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Repeated => "on another member (randomness, a clock, a HashMap or a static?)",
-            Self::Restarted => "after a restart or a replay (state in `self`?)",
-            Self::Delayed => "on a member that lags (a clock?)",
-            Self::Upgraded => "in the new release (a change that ignores the active version?)",
-        })
-    }
-}
-
-/// The commands, each with the version that it needs. They are JSON, as in a cluster whose members all run them.
+/// The commands, each with the version that it needs. They are JSON where possible, so that a
+/// [`Divergence`] can show them and their answers.
 fn encode<M: StateMachine>(commands: impl IntoIterator<Item = M::Command>) -> Vec<(u32, Bytes)> {
-    let encode = |command| match Envelope::encode::<M>(&command, None, &[]) {
-        Ok(bytes) => {
-            (wire::since::<M>(&command), Envelope::to_legacy::<M>(&bytes).unwrap_or(bytes))
-        }
-        Err(error) => panic!("{error}"),
+    let encode = |command| {
+        let since = wire::since::<M>(&command);
+        let encoded = match quorate_codec::json::to_vec(&command) {
+            Ok(json) => Ok(Envelope::new::<M>(since, &[], &json).to_bytes()),
+            Err(_) => Envelope::encode::<M>(&command, None, &[]),
+        };
+        (since, encoded.unwrap_or_else(|error| panic!("{error}")))
     };
     commands.into_iter().map(encode).collect()
 }
 
-/// The effects of commands on the first member; `None` where it would stop.
-struct Run {
+/// Applies the commands that a version knows with both releases, each to a state of its own.
+fn compare(
+    old: &Registered,
+    new: &Registered,
     version: u32,
-    steps: Vec<(usize, Bytes, Option<Effects>)>,
-}
-
-impl Run {
-    fn record(machine: &Registered, version: u32, commands: &[(u32, Bytes)]) -> Self {
-        let mut replica = empty(machine, version);
-        let known = commands.iter().enumerate().filter(|(_, (since, _))| *since <= version);
-        let steps = known.map(|(index, (_, command))| {
-            (index, command.clone(), comparable(step(machine, &mut replica, command)))
-        });
-        Self { version, steps: steps.collect() }
-    }
-
-    /// Repeats the run on another member, which restarts before each command if `restart` is given.
-    fn compare(
-        &self,
-        cause: Cause,
-        machine: &Registered,
-        restart: Option<&dyn Fn() -> Registered>,
-    ) -> Result<(), Divergence> {
-        let mut replica = empty(machine, self.version);
-        for (index, command, expected) in &self.steps {
-            let restarted = restart.map(|start| start());
-            let found = step(restarted.as_ref().unwrap_or(machine), &mut replica, command);
-            let found = comparable(found);
-            if !are_equivalent(found.as_ref(), expected.as_ref(), &machine.keys) {
-                let json = Envelope::decode(command).map_or(&[][..], |command| command.body);
-                return Err(Divergence {
-                    machine: machine.name,
-                    version: self.version,
-                    index: *index,
-                    command: String::from_utf8_lossy(json).into_owned(),
-                    cause,
-                    expected: describe(expected.as_ref(), machine),
-                    found: describe(found.as_ref(), machine),
-                });
-            }
+    commands: &[(u32, Bytes)],
+) -> Result<(), Divergence> {
+    let (mut old_state, mut new_state) = (empty(old, version), empty(new, version));
+    let known = commands.iter().enumerate().filter(|(_, (since, _))| *since <= version);
+    for (index, (_, command)) in known {
+        let expected = comparable(step(old, &mut old_state, command));
+        let found = comparable(step(new, &mut new_state, command));
+        if !are_equivalent(found.as_ref(), expected.as_ref(), &new.keys) {
+            let json = Envelope::decode(command).map_or(&[][..], |command| command.body);
+            return Err(Divergence {
+                machine: new.name,
+                version,
+                index,
+                command: String::from_utf8_lossy(json).into_owned(),
+                expected: describe(expected.as_ref(), new),
+                found: describe(found.as_ref(), new),
+            });
         }
-        Ok(())
     }
+    Ok(())
 }
 
 /// Whether effects are equal, but for harmless changes of the types of keys.
@@ -237,7 +151,7 @@ fn comparable(applied: Result<Effects, Unsupported>) -> Option<Effects> {
 
 fn describe(effects: Option<&Effects>, machine: &Registered) -> String {
     let Some(Effects { outcome, writes }) = effects else {
-        return "a member that stops, because it cannot decode the command".to_owned();
+        return "a failure, because the release cannot decode the command".to_owned();
     };
     let mut parts =
         vec![format!("{:?}({})", outcome.kind(), String::from_utf8_lossy(outcome.body()))];

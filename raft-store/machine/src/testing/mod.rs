@@ -1,8 +1,8 @@
 //! Tests of a machine without a store: [`Harness`] runs it, and [`Determinism`] looks for commands
-//! that would make members differ.
+//! whose effects differ between two releases.
 
 mod determinism;
 mod harness;
 
-pub use determinism::{Cause, Determinism, Divergence};
+pub use determinism::{Determinism, Divergence};
 pub use harness::Harness;

@@ -31,10 +31,10 @@ impl<M: StateMachine> Client<M> {
             encode::command::<M>(&command).map_err(|source| Error::Encode { machine, source })?;
         let envelope = Envelope::new::<M>(wire::since::<M>(&command), &self.fences, &body);
         let encoded = envelope.to_bytes();
-        let lines = &self.machine().lines;
+        let queues = &self.machine().queues;
         let clock = self.clock();
         let deadline = clock.now() + limit;
-        let mut place = lines.join_equal(self.store(), &encoded);
+        let mut place = queues.join_equal(self.store(), &encoded);
         loop {
             if let Some(waiting) = &place {
                 let left = deadline - clock.now();
@@ -50,7 +50,7 @@ impl<M: StateMachine> Client<M> {
                 return Outcome::new(Kind::Rejection, blocked.rejection).decode::<M>();
             }
             let kept = place.and_then(|place| place.keep(&encoded, &blocked));
-            place = kept.or_else(|| Some(lines.join(self.store(), clock, &encoded, &blocked)));
+            place = kept.or_else(|| Some(queues.join(self.store(), clock, &encoded, &blocked)));
         }
     }
 
@@ -59,10 +59,7 @@ impl<M: StateMachine> Client<M> {
         let encode = |mode| Envelope { mode, id: Some(id), ..envelope.clone() }.to_bytes();
         // A repeat is plain, so that its rejection is remembered and keeps out the first attempt.
         let plain = encode(Mode::Plain);
-        let mut outcome = self.send_once(envelope.since, &encode(Mode::Waiting), &plain).await?;
-        if outcome.is_unknown_mode() {
-            outcome = self.send_once(envelope.since, &plain, &plain).await?;
-        }
+        let outcome = self.send_once(envelope.since, &encode(Mode::Waiting), &plain).await?;
         match outcome.kind() {
             Kind::Blocked => quorate_codec::from_slice(outcome.body())
                 .map(Attempt::Blocked)

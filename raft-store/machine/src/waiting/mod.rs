@@ -1,13 +1,13 @@
 //! Commands that wait until they are no longer rejected.
 //!
 //! The leader tells with a rejection what the command has read. The commands of one process that have
-//! read the same ranges stand in one line, which watches these ranges and wakes one command at a time.
+//! read the same ranges stand in one queue, which watches these ranges and wakes one command at a time.
 //!
 //! Invariant: a command sleeps only while the keys that it has read are as they were at its rejection.
 
 mod client;
-mod line;
+mod queue;
 mod reads;
 
-pub(crate) use line::Lines;
+pub(crate) use queue::WaitQueues;
 pub(crate) use reads::Recording;

@@ -1,14 +1,14 @@
 //! Members in this process, each with the machines of a release.
 
 use bytes::Bytes;
-use quorate_machine::{Client, Error, Machines, StateMachine};
-use quorate_member::{
-    Machine, MachineEffects, MachineError, MachineView, Member, MemberOptions, Timing,
-};
+use quorate_machine::{Client, Error, Machines, Proposer, StateMachine};
+use quorate_macros::async_impl;
+use quorate_member::{Member, MemberOptions, MemberStore, Timing};
+use quorate_mvcc::{Command, Reply};
 use quorate_seams::{Seams, Task, unused_loopback};
-use quorate_store::{RangeRequest, Store};
+use quorate_store::{Error as StoreError, RangeRequest, Store};
 use quorate_test_support::{eventually, soon};
-use quorate_types::{ClusterId, MemberId};
+use quorate_types::{ClusterId, MemberId, Revision};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,21 +21,22 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy)]
 pub(crate) enum RunsOn {
     Leader,
-    /// As raw machines do, and typed ones before cluster version 6.
+    /// As before cluster version 6.
     EveryMember,
 }
 
-/// A machine without its form for the leader.
+/// Puts the commands themselves into the log.
 #[derive(Debug)]
-struct OnEveryMember(Arc<dyn Machine>);
+struct OnEveryMember(MemberStore);
 
-impl Machine for OnEveryMember {
-    fn name(&self) -> &str {
-        self.0.name()
-    }
-
-    fn apply(&self, view: &MachineView<'_>, body: Bytes) -> Result<MachineEffects, MachineError> {
-        self.0.apply(view, body)
+#[async_impl]
+impl Proposer for OnEveryMember {
+    async fn propose(&self, machine: &str, body: Bytes) -> Result<(Revision, Bytes), StoreError> {
+        let command = Command::Custom { machine: machine.to_owned(), body }.encode().unwrap();
+        match self.0.consensus().propose(command).await? {
+            Reply::Custom { revision, answer } => Ok((revision, answer)),
+            other => panic!("{other:?}"),
+        }
     }
 }
 
@@ -111,14 +112,7 @@ impl Cluster {
         let peers = founders.iter().enumerate().map(|(at, addr)| (id(at), addr.to_string()));
         let options =
             if at < founders.len() { options.peers(peers.collect()) } else { options.join() };
-        let mut options = machines.install(options);
-        if let RunsOn::EveryMember = self.runs_on {
-            for name in machines.versions().keys() {
-                let machine = Arc::clone(options.machines.get(name).unwrap());
-                options = options.machine(Arc::new(OnEveryMember(machine)));
-            }
-        }
-        options
+        machines.install(options)
     }
 
     pub(crate) async fn publish(&mut self, at: usize) -> Result<(), Error> {
@@ -156,8 +150,11 @@ impl Cluster {
 
     pub(crate) fn client<M: StateMachine>(&self, at: usize) -> Client<M> {
         let Running { member, machines, .. } = &self.running[&at];
-        let client =
-            machines.client(member.store(), Arc::new(member.core().clone()), &Seams::system());
+        let proposer: Arc<dyn Proposer> = match self.runs_on {
+            RunsOn::Leader => Arc::new(member.core().clone()),
+            RunsOn::EveryMember => Arc::new(OnEveryMember(member.core().clone())),
+        };
+        let client = machines.client(member.store(), proposer, &Seams::system());
         client.unwrap().activation_timeout(TIMEOUT)
     }
 

@@ -5,7 +5,7 @@ use crate::cluster::Cluster;
 use futures::StreamExt;
 use quorate_machine::{Client, Error, Event, Machines, RequestId, State, StateMachine};
 use quorate_seams::{Seams, spawn};
-use quorate_store::{Certainty, Error as StoreError, MemoryStore, Store, Txn};
+use quorate_store::{Certainty, Error as StoreError, MemoryStore, RangeRequest, Store, Txn};
 use quorate_test_support::soon;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -210,7 +210,7 @@ impl StateMachine for Root {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unreadable_value_is_refused_unless_an_earlier_release_would_store_it() {
+async fn an_unreadable_value_is_refused() {
     let cluster = Cluster::start(&[&only(Root)]).await;
     let root = cluster.client::<Root>(0);
     root.execute(4.0).await.unwrap().unwrap();
@@ -221,8 +221,8 @@ async fn an_unreadable_value_is_refused_unless_an_earlier_release_would_store_it
     );
     assert_eq!(root.get("root").await.unwrap(), Some(2.0));
     assert_eq!(cluster.count("/quorate/machine-versions/active/").await, 1);
-
-    let earlier = Txn::put("/quorate/machine-versions/members/1", r#"{"root":1}"#);
-    cluster.member(0).txn(earlier).await.unwrap();
-    root.execute(-1.0).await.unwrap().unwrap();
+    // Leaders of release 0.5 refuse such values only if every member has published these marks.
+    let published = RangeRequest::key("/quorate/machine-versions/members/1");
+    let published = cluster.member(0).range(published).await.unwrap().kvs.remove(0).value;
+    assert_eq!(published, r#"{"/exact":0,"/read-back":0,"root":1}"#);
 }

@@ -3,11 +3,9 @@
 use crate::bank::only;
 use crate::cluster::Cluster;
 use quorate_machine::testing::Harness;
-use quorate_machine::{Error, Fence, State, StateMachine};
+use quorate_machine::{State, StateMachine};
 use quorate_store::{RangeRequest, Store};
 use std::collections::BTreeMap;
-use std::process::Command;
-use std::time::Duration;
 
 /// Stores a plan in the map, and returns the one before.
 struct Plans;
@@ -68,34 +66,4 @@ async fn many_bytes_cost_their_size_and_small_values_of_the_map_stay_json() {
 fn a_machine_without_a_map_is_not_limited_to_json() {
     let command = BTreeMap::from([((1, 2), f64::INFINITY)]);
     assert_eq!(Harness::new(Echo).execute(command.clone()).unwrap(), Ok(command));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn members_of_an_earlier_release_get_only_json() {
-    // The limit of the cluster's version holds for a whole process, so the test repeats itself in another.
-    const LIMIT: &str = "QUORATE_CLUSTER_VERSION";
-    if std::env::var_os(LIMIT).is_none() {
-        let mut test = Command::new(std::env::current_exe().unwrap());
-        let output = test
-            .arg("members_of_an_earlier_release_get_only_json")
-            .env(LIMIT, "5")
-            .output()
-            .unwrap();
-        let report = String::from_utf8_lossy(&output.stdout);
-        assert!(report.contains("ok. 1 passed"), "{report}");
-        return;
-    }
-    let mut machines = only(Plans);
-    machines.add(Echo);
-    let cluster = Cluster::start(&[&machines]).await;
-    cluster.client::<Plans>(0).execute(vec![200; 5000]).await.unwrap().unwrap();
-    assert!(stored_plan(&cluster).await.starts_with(b"[200,200,"));
-
-    let echo = cluster.client::<Echo>(0);
-    assert_eq!(echo.execute(BTreeMap::new()).await.unwrap(), Ok(BTreeMap::new()));
-    let echo = echo.activation_timeout(Duration::ZERO);
-    let binary = echo.execute(BTreeMap::from([((1, 2), 3.0)])).await;
-    assert!(matches!(binary, Err(Error::NotReady { .. })), "{binary:?}");
-    let fenced = echo.fenced(Fence::new("a", "b")).execute(BTreeMap::new()).await;
-    assert!(matches!(fenced, Err(Error::NotReady { .. })), "{fenced:?}");
 }

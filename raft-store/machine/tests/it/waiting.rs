@@ -1,14 +1,11 @@
 //! Commands that wait until they are no longer rejected.
 
 use crate::doubles::{memory, start};
-use bytes::Bytes;
 use futures::future::join_all;
-use quorate_machine::{Client, Error, Fence, Machines, Proposer, State, StateMachine, Table};
-use quorate_macros::async_impl;
+use quorate_machine::{Client, Error, Fence, State, StateMachine, Table};
 use quorate_seams::{Seams, Task, spawn};
 use quorate_store::{Error as StoreError, MemoryStore, Txn};
-use quorate_test_support::{eventually, soon};
-use quorate_types::Revision;
+use quorate_test_support::soon;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -157,29 +154,4 @@ async fn a_claim_whose_answer_is_lost_takes_one_job() {
     store.fail_next_after_applying(StoreError::Timeout);
     assert_eq!(client.execute_waiting(Command::Claim(1), Duration::MAX).await.unwrap(), Ok(1));
     assert_eq!(client.table(JOBS).all().count().await.unwrap(), 1);
-}
-
-/// Knows only the flags of release 0.4.0.
-#[derive(Debug)]
-struct EarlierLeader(Arc<dyn Proposer>);
-
-#[async_impl]
-impl Proposer for EarlierLeader {
-    async fn propose(&self, name: &str, command: Bytes) -> Result<(Revision, Bytes), StoreError> {
-        self.0.propose(name, if command[0] > 3 { Bytes::new() } else { command }).await
-    }
-}
-
-#[tokio::test]
-async fn a_command_also_waits_under_a_leader_that_does_not_tell_its_reads() {
-    let store = memory();
-    let queue = Queue::default();
-    let mut machines = Machines::default();
-    machines.add(queue.clone());
-    let leader = Arc::new(EarlierLeader(machines.in_memory(store.clone()).await.unwrap()));
-    let client = machines.client(store, leader, &Seams::system()).unwrap();
-    let worker = queue.wait(&client, 1).await;
-    add(&client, &[1]).await;
-    eventually("the claim", async || worker.is_finished()).await;
-    assert_eq!(claimed(worker).await, 1);
 }

@@ -155,5 +155,5 @@ async fn tables_are_not_ready_while_commands_run_on_every_member() {
     eventually("the machine is active", async || jobs.version().await.unwrap() == 1).await;
     let error = jobs.execute(remove(1)).await.unwrap_err();
     assert!(error.to_string().contains("need cluster version 6"), "{error}");
-    assert_eq!(cluster.count("/quorate/machines/").await, 0);
+    assert_eq!(cluster.count("/quorate/machines/jobs/tables/").await, 0);
 }

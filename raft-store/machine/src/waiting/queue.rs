@@ -1,6 +1,6 @@
 //! The commands of one process that wait for the same keys to change.
 //!
-//! Invariants: at most one command of a line is awake. A rejection also counts for the commands that
+//! Invariants: at most one command of a queue is awake. A rejection also counts for the commands that
 //! were rejected after the same reads with the same results, so a job that has come and gone wakes
 //! no more of them.
 
@@ -19,32 +19,32 @@ use tokio::sync::Notify;
 /// How often commands are tried that have read the time, or whose watch has failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The lines of one machine.
+/// The queues of one machine.
 #[derive(Clone, Default)]
-pub(crate) struct Lines(Arc<Mutex<Directory>>);
+pub(crate) struct WaitQueues(Arc<Mutex<Directory>>);
 
 #[derive(Default)]
 struct Directory {
-    by_interest: BTreeMap<(StoreId, Interest), Weak<Line>>,
-    /// A line in which an encoded command stands.
-    by_command: BTreeMap<(StoreId, Bytes), Weak<Line>>,
+    by_interest: BTreeMap<(StoreId, Interest), Weak<WaitQueue>>,
+    /// A queue in which an encoded command stands.
+    by_command: BTreeMap<(StoreId, Bytes), Weak<WaitQueue>>,
 }
 
 /// The address of a store, because one machine may have clients on several.
 type StoreId = usize;
 
-struct Line {
-    lines: Lines,
+struct WaitQueue {
+    queues: WaitQueues,
     key: (StoreId, Interest),
-    queue: Arc<Mutex<Queue>>,
+    waiters: Arc<Mutex<Waiters>>,
     _watch: Task<()>,
 }
 
-struct Queue {
+struct Waiters {
     /// The keys have not changed after this revision, as far as the watch has come.
     changed: Revision,
     /// By their tickets, which are in the order of arrival.
-    waiters: BTreeMap<u64, Waiter>,
+    by_ticket: BTreeMap<u64, Waiter>,
     next_ticket: u64,
     /// The ticket of the command that is being tried.
     awake: Option<u64>,
@@ -61,15 +61,15 @@ struct Waiter {
     wake: Arc<Notify>,
 }
 
-/// The place of a command in a line. Dropping it passes the turn on.
+/// The place of a command in a queue. Dropping it passes the turn on.
 pub(super) struct Place {
-    line: Arc<Line>,
+    queue: Arc<WaitQueue>,
     ticket: u64,
     wake: Arc<Notify>,
 }
 
-impl Lines {
-    /// Puts a rejected command at the end of its line.
+impl WaitQueues {
+    /// Puts a rejected command at the end of its queue.
     pub(super) fn join(
         &self,
         store: &SharedStore,
@@ -80,21 +80,21 @@ impl Lines {
         let key = (store_id(store), blocked.interest.clone());
         let rejected = Revision(blocked.revision);
         let mut directory = self.0.lock();
-        let line = directory.by_interest.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let queue = Arc::new(Mutex::new(Queue::new(rejected)));
+        let queue = directory.by_interest.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let waiters = Arc::new(Mutex::new(Waiters::new(rejected)));
             let watch = Watch {
                 store: Arc::clone(store),
                 clock: Arc::clone(clock),
                 interest: blocked.interest.clone(),
-                queue: Arc::clone(&queue),
+                waiters: Arc::clone(&waiters),
             };
             let watch = spawn(watch.run(rejected));
-            Arc::new(Line { lines: self.clone(), key: key.clone(), queue, _watch: watch })
+            Arc::new(WaitQueue { queues: self.clone(), key: key.clone(), waiters, _watch: watch })
         });
-        directory.by_command.insert((key.0, command.clone()), Arc::downgrade(&line));
-        directory.by_interest.insert(key, Arc::downgrade(&line));
+        directory.by_command.insert((key.0, command.clone()), Arc::downgrade(&queue));
+        directory.by_interest.insert(key, Arc::downgrade(&queue));
         drop(directory);
-        line.push(Waiter {
+        queue.push(Waiter {
             command: command.clone(),
             digest: blocked.digest.clone(),
             rejected,
@@ -105,14 +105,14 @@ impl Lines {
 
     /// Puts a command behind an equal one that sleeps, which saves it a rejection of its own.
     pub(super) fn join_equal(&self, store: &SharedStore, command: &Bytes) -> Option<Place> {
-        let line = self.0.lock().by_command.get(&(store_id(store), command.clone()))?.upgrade()?;
+        let queue = self.0.lock().by_command.get(&(store_id(store), command.clone()))?.upgrade()?;
         let waiter = {
-            let queue = line.queue.lock();
-            // While a line is being worked off, a newcomer would only wait for its turn.
-            if queue.awake.is_some() {
+            let waiters = queue.waiters.lock();
+            // While a queue is being worked off, a newcomer would only wait for its turn.
+            if waiters.awake.is_some() {
                 return None;
             }
-            let equal = queue.waiters.values().find(|waiter| waiter.command == command)?;
+            let equal = waiters.by_ticket.values().find(|waiter| waiter.command == command)?;
             Waiter {
                 command: command.clone(),
                 digest: equal.digest.clone(),
@@ -120,7 +120,7 @@ impl Lines {
                 ..*equal
             }
         };
-        Some(line.push(waiter))
+        Some(queue.push(waiter))
     }
 }
 
@@ -128,25 +128,25 @@ fn store_id(store: &SharedStore) -> StoreId {
     Arc::as_ptr(store).addr()
 }
 
-impl Line {
+impl WaitQueue {
     fn push(self: Arc<Self>, waiter: Waiter) -> Place {
         let wake = Arc::clone(&waiter.wake);
-        let mut queue = self.queue.lock();
-        let ticket = queue.next_ticket;
-        queue.next_ticket += 1;
-        queue.waiters.insert(ticket, waiter);
-        queue.wake_next();
-        drop(queue);
-        Place { line: self, ticket, wake }
+        let mut waiters = self.waiters.lock();
+        let ticket = waiters.next_ticket;
+        waiters.next_ticket += 1;
+        waiters.by_ticket.insert(ticket, waiter);
+        waiters.wake_next();
+        drop(waiters);
+        Place { queue: self, ticket, wake }
     }
 }
 
-impl Drop for Line {
+impl Drop for WaitQueue {
     fn drop(&mut self) {
-        let lines = &mut self.lines.0.lock().by_interest;
-        // A new line may have taken its place already.
-        if lines.get(&self.key).is_some_and(|line| line.strong_count() == 0) {
-            lines.remove(&self.key);
+        let queues = &mut self.queues.0.lock().by_interest;
+        // A new queue may have taken its place already.
+        if queues.get(&self.key).is_some_and(|queue| queue.strong_count() == 0) {
+            queues.remove(&self.key);
         }
     }
 }
@@ -157,14 +157,14 @@ impl Place {
         self.wake.notified().await;
     }
 
-    /// Ends the turn after another rejection. `None` if the command now belongs in another line.
+    /// Ends the turn after another rejection. `None` if the command now belongs in another queue.
     pub(super) fn keep(self, command: &Bytes, blocked: &Blocked) -> Option<Self> {
-        if self.line.key.1 != blocked.interest {
+        if self.queue.key.1 != blocked.interest {
             return None;
         }
         let rejected = Revision(blocked.revision);
-        let mut queue = self.line.queue.lock();
-        for waiter in queue.waiters.values_mut() {
+        let mut waiters = self.queue.waiters.lock();
+        for waiter in waiters.by_ticket.values_mut() {
             if waiter.command == command {
                 waiter.digest.clone_from(&blocked.digest);
                 waiter.rejected = rejected;
@@ -173,39 +173,39 @@ impl Place {
                 waiter.rejected = waiter.rejected.max(rejected);
             }
         }
-        queue.awake = None;
-        queue.wake_next();
-        drop(queue);
+        waiters.awake = None;
+        waiters.wake_next();
+        drop(waiters);
         Some(self)
     }
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut queue = self.line.queue.lock();
-        let Some(Waiter { command, .. }) = queue.waiters.remove(&self.ticket) else { return };
-        if queue.awake == Some(self.ticket) {
-            queue.awake = None;
-            queue.wake_next();
+        let mut waiters = self.queue.waiters.lock();
+        let Some(Waiter { command, .. }) = waiters.by_ticket.remove(&self.ticket) else { return };
+        if waiters.awake == Some(self.ticket) {
+            waiters.awake = None;
+            waiters.wake_next();
         }
-        let was_last = queue.waiters.values().all(|waiter| waiter.command != command);
-        drop(queue);
+        let was_last = waiters.by_ticket.values().all(|waiter| waiter.command != command);
+        drop(waiters);
         if was_last {
-            self.line.lines.0.lock().by_command.remove(&(self.line.key.0, command));
+            self.queue.queues.0.lock().by_command.remove(&(self.queue.key.0, command));
         }
     }
 }
 
-impl Queue {
+impl Waiters {
     fn new(changed: Revision) -> Self {
-        Self { changed, waiters: BTreeMap::new(), next_ticket: 0, awake: None }
+        Self { changed, by_ticket: BTreeMap::new(), next_ticket: 0, awake: None }
     }
 
     /// Wakes the first command that may no longer be rejected, unless one is awake.
     fn wake_next(&mut self) {
         if self.awake.is_none()
             && let Some((ticket, waiter)) =
-                self.waiters.iter().find(|(_, it)| it.is_due || it.rejected < self.changed)
+                self.by_ticket.iter().find(|(_, it)| it.is_due || it.rejected < self.changed)
         {
             self.awake = Some(*ticket);
             waiter.wake.notify_one();
@@ -218,19 +218,19 @@ impl Queue {
     }
 
     fn retry_all(&mut self) {
-        for waiter in self.waiters.values_mut() {
+        for waiter in self.by_ticket.values_mut() {
             waiter.is_due = true;
         }
         self.wake_next();
     }
 }
 
-/// Tells a line of the changes that its commands wait for.
+/// Tells a queue of the changes that its commands wait for.
 struct Watch {
     store: SharedStore,
     clock: SharedClock,
     interest: Interest,
-    queue: Arc<Mutex<Queue>>,
+    waiters: Arc<Mutex<Waiters>>,
 }
 
 impl Watch {
@@ -246,9 +246,9 @@ impl Watch {
             self.clock.sleep(RETRY_INTERVAL).await;
             after = self.store.status().revision;
             // If the store has failed for good, the commands report why.
-            let mut queue = self.queue.lock();
-            queue.note_change(after);
-            queue.retry_all();
+            let mut waiters = self.waiters.lock();
+            waiters.note_change(after);
+            waiters.retry_all();
         }
     }
 
@@ -263,7 +263,7 @@ impl Watch {
         }
         while let Some(batch) = batches.next().await {
             if let Some(last) = batch?.events.last() {
-                self.queue.lock().note_change(last.kv.mod_revision);
+                self.waiters.lock().note_change(last.kv.mod_revision);
             }
         }
         Ok(())
@@ -275,7 +275,7 @@ impl Watch {
         }
         loop {
             self.clock.sleep(RETRY_INTERVAL).await;
-            self.queue.lock().retry_all();
+            self.waiters.lock().retry_all();
         }
     }
 }
