@@ -143,7 +143,7 @@ release-check:
 # crates again. They go where it puts them.
 PROGRAMS = mini-kube quorate-shim quorate-wasm-worker quorate-etcd quorate-etcdutl
 RELEASE = --locked --release --package mini-kube --package quorate-process --package quorate-wasm --package quorate-etcd \
-  --features mini-kube/wasm,quorate-wasm/mimalloc --bins
+  --features mini-kube/wasm,quorate-etcd/ring,quorate-wasm/mimalloc,quorate-wasm/ring --bins
 BINDIR ?= $(or $(CARGO_INSTALL_ROOT),$(CARGO_HOME),$(HOME)/.cargo)/bin
 install: export QUORATE_COMMIT = $(shell git rev-parse HEAD 2>/dev/null)
 install: prepare
@@ -273,7 +273,7 @@ bench-scale: prepare
 
 # Fetches etcd's tests as Debian packages them and builds them with Debian's Go.
 e2e: prepare
-	$(CARGO) build --package quorate-etcd --bins
+	$(CARGO) build --package quorate-etcd --features ring --bins
 	@raft-store/etcd/tests/e2e/run $(CARGO_TARGET_DIR)/debug/quorate-etcd $(TESTS)
 
 bench-runtime: prepare

@@ -7,7 +7,6 @@ use std::fmt;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
 /// The certificate authorities to trust.
@@ -36,15 +35,7 @@ impl Trust {
         Ok(Self(Arc::new(quorate_tls::client_config(verifier, &[]).map_err(io::Error::other)?)))
     }
 
-    /// Performs a TLS handshake and verifies the server's identity.
-    ///
-    /// # Errors
-    /// The server's certificate is not valid for this host, or the connection failed.
-    pub async fn shake(&self, host: &str, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
-        self.handshake_over(host, stream).await
-    }
-
-    /// The same over any stream, such as a tunnel.
+    /// Performs a TLS handshake over any stream, such as a tunnel, and verifies the server's identity.
     pub(crate) async fn handshake_over<S: Io>(
         &self,
         host: &str,

@@ -33,7 +33,8 @@ pub(crate) async fn open(inner: Arc<Inner>, request: WatchRequest) -> Result<Wat
         let gone = Error::Compacted { requested: request.from, compacted };
         return Ok(once(async { Err(gone) }).boxed());
     }
-    let progress_requests = request.bell.as_ref().map(quorate_store::ProgressRequester::listen);
+    let progress_requests =
+        request.progress_requester.as_ref().map(quorate_store::ProgressRequester::listen);
     let (from, stream, begun) = begin(&inner, &request, request.from).await?;
     let reached = from.prev();
     let mut follow = ActiveWatch {
@@ -83,7 +84,7 @@ fn lost() -> Error {
 
 /// The keys to watch, and the options.
 fn wire(inner: &Inner, request: &WatchRequest, from: Revision) -> (Vec<u8>, etcd::WatchOptions) {
-    let everything = request.progress || request.bell.is_some();
+    let everything = request.progress || request.progress_requester.is_some();
     let (key, end) = inner.space.range(&request.range);
     let mut options = etcd::WatchOptions::new();
     // etcd refuses an empty range.

@@ -171,7 +171,7 @@ impl RangeWatcher {
             None => {
                 let mut request = WatchRequest::new(covering(&self.ranges)).from(revision.next());
                 request.progress = self.contact != Contact::Live;
-                request.bell = self.progress.clone();
+                request.progress_requester = self.progress.clone();
                 let store = &self.store;
                 retry(|| store.watch(request.clone())).await?
             }

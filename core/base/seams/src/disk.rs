@@ -13,8 +13,7 @@ mod uncached;
 mod unfinished;
 
 pub use durable::{
-    create_new, remove_file, rename, replace, replace_with_mode, set_aside, sync_file,
-    sync_file_system, sync_tree,
+    create_new, remove_file, rename, replace, set_aside, sync_file, sync_file_system, sync_tree,
 };
 pub use os::OsDisk;
 pub use sim::{Crash, SimDisk};

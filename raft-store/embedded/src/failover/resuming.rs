@@ -23,7 +23,8 @@ pub(super) async fn watch(
 ) -> Result<WatchStream, Error> {
     let fragment = std::mem::take(&mut request.fragment);
     let progress = ProgressRequester::new();
-    let progress_requests = request.bell.replace(progress.clone()).map(|caller| caller.listen());
+    let progress_requests =
+        request.progress_requester.replace(progress.clone()).map(|caller| caller.listen());
     let status = store.status_watch();
     let generation = store.members.lock().generation;
     let (request, batches) = open(&store, &request).await?;

@@ -1,9 +1,8 @@
 //! Changes of files that survive a power failure.
 
 use super::{Disk, Open, OsDisk};
-use std::fs::{self, File, Permissions};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 /// Replaces a file so that a crash leaves either the old or the new content: writes a temporary
@@ -14,19 +13,6 @@ use std::path::{Path, PathBuf};
 /// rename succeeded.
 pub fn replace(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
     write(disk, path, bytes, |temporary| disk.rename(temporary, path))
-}
-
-/// Like [`replace`], for a file that has this mode as soon as it has its name.
-///
-/// # Errors
-/// As for [`replace`].
-pub fn replace_with_mode(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
-    write(&OsDisk, path, bytes, |temporary| {
-        let file = File::open(temporary)?;
-        file.set_permissions(Permissions::from_mode(mode))?;
-        sync_file(&file)?;
-        fs::rename(temporary, path)
-    })
 }
 
 /// Like [`replace`], for a file that must never be overwritten, such as a private key.

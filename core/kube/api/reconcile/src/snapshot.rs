@@ -156,16 +156,6 @@ impl Snapshot {
         self.tables.in_namespace(kind, namespace).map(CachedObject::object)
     }
 
-    /// [`Snapshot::scan`] for one namespace, sorted by name.
-    #[doc(hidden)]
-    pub fn scan_in(
-        &self,
-        kind: &GroupKind,
-        namespace: &str,
-    ) -> impl Iterator<Item = Arc<Object>> + use<'_> {
-        self.tables.in_namespace(kind, namespace).map(|entry| entry.once())
-    }
-
     /// The keys of the objects of a kind in one namespace, sorted by name. This never decodes an object.
     #[doc(hidden)]
     pub fn keys_in(

@@ -15,7 +15,7 @@ pub(super) async fn open(
     request: WatchRequest,
     permit: OwnedSemaphorePermit,
 ) -> Result<WatchStream, Error> {
-    let requests = request.bell.as_ref().map(ProgressRequester::listen);
+    let requests = request.progress_requester.as_ref().map(ProgressRequester::listen);
     let route = link.route_watch()?;
     let id = link.seams.random.next_u64();
     let replies = accepted(&link, &route, Call::Watch(Watch::new(id, &request)?)).await?;

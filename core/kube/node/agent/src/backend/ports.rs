@@ -1,7 +1,7 @@
 //! The ports on which the machines of a cluster reach each other.
 
 use crate::backend::Backend;
-use quorate_pod_network::firewall::{Port, Protocol};
+use quorate_pod_network::firewall::Port;
 use quorate_seams::SharedClock;
 use std::io::{self, ErrorKind};
 use std::net::IpAddr;
@@ -82,13 +82,6 @@ impl Ports {
     pub fn of_server(api: u16) -> Vec<Port> {
         let purposes = ["the API", "the API for pods", "the other servers"];
         (api..=u16::MAX).zip(purposes).map(|(port, purpose)| Port::tcp(port, purpose)).collect()
-    }
-
-    /// The node ports, at which clients outside the cluster reach Services.
-    #[must_use]
-    pub fn of_services(&self) -> Vec<Port> {
-        let range = |protocol| Port::new(protocol, self.node_port_range(), "node ports");
-        [Protocol::Tcp, Protocol::Udp].map(range).into()
     }
 
     /// The ports of the node with this number in a process: those for TCP that are set are counted up.

@@ -212,16 +212,5 @@ impl CustomKind {
     }
 }
 
-/// What is wrong with the syntax of a CEL expression. This is always `None` without the feature `rules`, which
-/// checks expressions.
-#[must_use]
-#[cfg_attr(not(feature = "rules"), allow(unused_variables, reason = "nothing can check it"))]
-pub fn expression_fault(expression: &str) -> Option<String> {
-    #[cfg(feature = "rules")]
-    return crate::expression::Expression::compile(expression).err();
-    #[cfg(not(feature = "rules"))]
-    None
-}
-
 #[cfg(test)]
 mod tests;

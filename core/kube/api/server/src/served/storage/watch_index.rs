@@ -78,7 +78,7 @@ impl WatchIndex {
         };
         let id = dispatcher.watchers.lock().add(&attribute, &value, queue);
         let store = SharedStore::clone(api.objects(false).store());
-        let progress_requests = request.bell.as_ref().map(ProgressRequester::listen);
+        let progress_requests = request.progress_requester.as_ref().map(ProgressRequester::listen);
         let is_verbatim = !info.evolves() && is_verbatim(&attribute, &value);
         let watcher = Watcher {
             is_verbatim,
