@@ -36,11 +36,7 @@ impl Trust {
     }
 
     /// Performs a TLS handshake over any stream, such as a tunnel, and verifies the server's identity.
-    pub(crate) async fn handshake_over<S: Io>(
-        &self,
-        host: &str,
-        stream: S,
-    ) -> io::Result<TlsStream<S>> {
+    pub(crate) async fn handshake<S: Io>(&self, host: &str, stream: S) -> io::Result<TlsStream<S>> {
         quorate_http::tls(stream, Arc::clone(&self.0), host).await
     }
 }

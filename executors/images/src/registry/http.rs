@@ -192,7 +192,7 @@ impl Client {
             Some(path) => Trust::of_file(path)?,
             None => Trust::of_system()?,
         };
-        Ok(Box::new(trust.handshake_over(&to.host, stream).await?))
+        Ok(Box::new(trust.handshake(&to.host, stream).await?))
     }
 }
 

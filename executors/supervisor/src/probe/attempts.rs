@@ -3,7 +3,7 @@
 //! Executors kill a command at its timeout. Where that is impossible, a probe has at most
 //! [`MAX_COMMANDS`], so that they do not pile up.
 
-use super::check::{Answer, check_through};
+use super::check::{Answer, check};
 use super::{Connector, Probe, ProbeAction, Subject, exec};
 use quorate_seams::{SharedClock, Task, spawn, timeout};
 
@@ -17,7 +17,7 @@ pub(super) struct Attempts {
 }
 
 impl Attempts {
-    /// Runs the next attempt, like [`check_through`].
+    /// Runs the next attempt, like [`check`].
     pub(super) async fn next(
         &mut self,
         gate: &dyn Connector,
@@ -26,7 +26,7 @@ impl Attempts {
         clock: &SharedClock,
     ) -> Answer {
         let ProbeAction::Exec { command } = &probe.action else {
-            return check_through(gate, probe, subject, clock).await;
+            return check(gate, probe, subject, clock).await;
         };
         self.overdue.retain(|command| !command.is_finished());
         if self.overdue.len() >= MAX_COMMANDS {

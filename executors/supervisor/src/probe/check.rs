@@ -1,6 +1,6 @@
 //! Runs one attempt of a probe.
 
-use super::{Connector, Direct, Probe, ProbeAction, exec, grpc, tls};
+use super::{Connector, Probe, ProbeAction, exec, grpc, tls};
 use http_body_util::{BodyExt, Empty};
 use hyper::header::{ACCEPT, CONNECTION, HOST, HeaderName, HeaderValue, LOCATION, USER_AGENT};
 use hyper::{Request, Uri};
@@ -32,18 +32,12 @@ pub struct Subject {
     pub executor: Option<SharedExecutor>,
 }
 
-/// Runs one attempt of a probe, within its timeout. It connects to any host that the probe names.
+/// Runs one attempt of a probe, within its timeout. It connects through the gate of a pod.
 ///
 /// # Errors
 /// Why the probe failed: the connection was refused, the HTTP status was outside 200 to 399, the command
 /// exited with a code other than 0, the gRPC service is not serving, or time ran out.
-pub async fn check(probe: &Probe, subject: &Subject, clock: &SharedClock) -> Result<(), String> {
-    let answer = check_through(&Direct, probe, subject, clock).await;
-    answer.map(drop).map_err(|error| error.to_string())
-}
-
-/// Like [`check`], through the gate of a pod.
-pub(super) async fn check_through(
+pub(super) async fn check(
     gate: &dyn Connector,
     probe: &Probe,
     subject: &Subject,

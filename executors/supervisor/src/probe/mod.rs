@@ -1,6 +1,6 @@
 //! Probes: whether a container has started, is ready, and is alive.
 //!
-//! [`check`] runs one attempt of a probe. [`ProbeState`] counts the results and determines the next
+//! [`execute`] runs a probe's action. [`ProbeState`] counts the results and determines the next
 //! wait (pure). [`ProbeSet`] runs the probes of one pod and reports changes to its worker.
 //!
 //! The timing is that of Kubernetes, with one addition for lower latency: while
@@ -19,7 +19,7 @@ mod runner;
 mod state;
 pub mod tls;
 
-pub use check::{Answer, Subject, check, execute};
+pub use check::{Answer, Subject, execute};
 pub use connector::{Connector, Direct};
 pub use runner::{Health, ProbeReport, ProbeSet};
 pub use state::{ProbeState, Verdict};
