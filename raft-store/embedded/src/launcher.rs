@@ -90,6 +90,10 @@ pub trait RunningMember: Send + Sync + fmt::Debug {
     }
     /// Whether it rejects writes that would make the store grow.
     fn is_full(&self) -> bool {
+        #[cfg(feature = "raft")]
+        if let Some(member) = self.durable() {
+            return member.is_full();
+        }
         false
     }
     /// The member of the replicated store; `None` if the store is kept in memory.

@@ -86,20 +86,8 @@ impl Listener {
     /// Starts to serve a member. Must run inside a tokio runtime.
     #[must_use]
     pub fn serve(self, member: &Member, clock: SharedClock, options: ServerOptions) -> Server {
-        self.serve_with(None, member, clock, options)
-    }
-
-    /// As [`Listener::serve`], with an additional listener for metrics and health checks only.
-    #[must_use]
-    pub fn serve_with(
-        self,
-        metrics: Option<Self>,
-        member: &Member,
-        clock: SharedClock,
-        options: ServerOptions,
-    ) -> Server {
         let context = Shared::new(member, clock, options);
-        let mut server = Server::new(metrics, &context);
+        let mut server = Server::new(None, &context);
         server.serve_clients(self, None, &context);
         server
     }

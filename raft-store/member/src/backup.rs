@@ -72,7 +72,7 @@ impl Restore {
     }
 }
 
-/// A distance for [`restore_above`] that is greater than the number of changes between a backup and
+/// A distance for [`restore_at`] that is greater than the number of changes between a backup and
 /// its restoration. The same is usual for restoring the etcd of a Kubernetes cluster.
 pub const REVISION_BUMP: u32 = 1_000_000_000;
 
@@ -88,28 +88,15 @@ pub async fn restore(
     as_member: Restore,
     seams: Seams,
 ) -> Result<(), Error> {
-    restore_above(backup, 0, data_dir, as_member, seams).await
+    restore_at(backup, |last| last, data_dir, as_member, seams).await.map(drop)
 }
 
-/// As [`restore`], but unless `bump` is 0, raises the revision by it and compacts all history.
-/// Clients that have seen later revisions of the old cluster then do not mistake new changes for
-/// those: they are told to read everything again. Restore all members with the same `bump`.
-///
-/// # Errors
-/// As [`restore`].
-pub async fn restore_above(
-    backup: impl Into<PathBuf> + Send,
-    bump: u32,
-    data_dir: impl Into<PathBuf> + Send,
-    as_member: Restore,
-    seams: Seams,
-) -> Result<(), Error> {
-    let first = move |last: Revision| Revision(last.0.saturating_add(bump.into()));
-    restore_at(backup, first, data_dir, as_member, seams).await.map(drop)
-}
-
-/// As [`restore_above`], at the revision that `first` returns for that of the backup. Returns the
+/// As [`restore`], at the revision that `first` returns for that of the backup. Returns the
 /// revision at which the new cluster begins.
+///
+/// A later revision than the backup's compacts all history. Clients that have seen later revisions
+/// of the old cluster then do not mistake new changes for those: they are told to read everything
+/// again. Restore all members at the same revision.
 ///
 /// # Errors
 /// As [`restore`].

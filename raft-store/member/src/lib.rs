@@ -105,8 +105,7 @@ mod watching;
 pub use authorized::Authorized;
 #[cfg(feature = "node")]
 pub use backup::{
-    LoadFailure, REVISION_BUMP, Restore, restore, restore_above, restore_at, restore_on,
-    restore_with,
+    LoadFailure, REVISION_BUMP, Restore, restore, restore_at, restore_on, restore_with,
 };
 pub use custom::Executed;
 #[cfg(feature = "node")]

@@ -79,18 +79,6 @@ impl MemberStore {
         Self::start_within(options, parts, Quota::default()).await
     }
 
-    /// As [`MemberStore::start`], with a limit for the bytes of state.
-    ///
-    /// # Errors
-    /// As [`Consensus::start`].
-    pub async fn start_with(
-        options: Options,
-        parts: Parts,
-        quota_bytes: u64,
-    ) -> Result<Self, quorate_raft::Error> {
-        Self::start_within(options, parts, Quota { bytes: quota_bytes, ..Quota::default() }).await
-    }
-
     /// As [`MemberStore::start`], with a quota and what happens when it is reached.
     ///
     /// # Errors

@@ -14,8 +14,8 @@
 
 mod field;
 mod times;
-#[doc(hidden)]
-pub mod unstable;
+
+pub use times::{Due, due};
 
 use field::{Field, Names};
 use jiff::civil::Date;

@@ -20,12 +20,11 @@ mod keyring;
 mod rewrite;
 mod start;
 mod store;
-#[doc(hidden)]
-pub mod unstable;
 
+pub use agreement::{Participant, RECORD, Writer};
 pub use error::Error;
 pub use keyring::{EncryptionKey, Keyring};
 pub use quorate_auth::encryption::{Encryption, MACHINES_PREFIX, is_sealed};
 pub use rewrite::{Marker, count_outdated, rewrite_all};
-pub use start::start;
+pub use start::{start, start_as};
 pub use store::{EncryptedStore, seal};

@@ -1,9 +1,7 @@
 //! Puts encryption in front of the store of an instance, whether that is a member or not.
 
-use crate::unstable::Participant;
-use crate::{Encryption, Error, rewrite_all};
+use crate::{Encryption, Error, Participant};
 use quorate_coordination::unstable::Presence;
-use quorate_coordination::while_leading;
 use quorate_seams::{Seams, Task, spawn};
 use quorate_store::{Compare, RangeRequest, SharedStore, Txn};
 use std::future::pending;
@@ -42,15 +40,15 @@ pub async fn start(
     Ok((store, task))
 }
 
-/// As [`start`], for an instance that has a name and a presence of its own.
+/// As [`start()`], for an instance that has a name and a presence of its own.
 ///
 /// # Errors
-/// As [`start`].
+/// As [`start()`].
 pub async fn start_as(
     participant: &Arc<Participant>,
     raw: SharedStore,
 ) -> Result<(SharedStore, Task<()>), Error> {
-    let upkeep = participant.join(rewrite_while_leading).await?;
+    let upkeep = participant.join().await?;
     let store = participant.wrap(raw.clone());
     if participant.has_keys() && raw.range(RangeRequest::key(KEY_CHECK)).await?.kvs.is_empty() {
         store.txn(Txn::put(KEY_CHECK, "").when(Compare::absent(KEY_CHECK))).await?;
@@ -58,11 +56,6 @@ pub async fn start_as(
         participant.check_former_keys().await?;
     }
     Ok((store, upkeep))
-}
-
-/// Runs [`rewrite_all`] while the member with this store leads.
-pub fn rewrite_while_leading(store: SharedStore, with: Arc<Encryption>, seams: Seams) -> Task<()> {
-    while_leading(store.clone(), move |_| rewrite_all(store.clone(), with.clone(), seams.clone()))
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use std::time::Duration;
 #[cfg(feature = "raft")]
 use {
     quorate_embedded::{BackupSchedule, EncryptingLauncher, MemberLauncher},
-    quorate_encryption::{Encryption, unstable::rewrite_while_leading},
+    quorate_encryption::Encryption,
     std::sync::Arc,
 };
 
@@ -131,6 +131,6 @@ impl StoreSettings {
     ) -> Result<Arc<dyn MemberLauncher>> {
         launcher.settle().await?;
         let keys = self.encryption.clone();
-        Ok(Arc::new(EncryptingLauncher::new(launcher, keys, &self.seams, rewrite_while_leading)))
+        Ok(Arc::new(EncryptingLauncher::new(launcher, keys, &self.seams)))
     }
 }

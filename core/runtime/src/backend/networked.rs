@@ -7,7 +7,7 @@ use crate::{Error, Result};
 use futures::future::join;
 use quorate_coordination::unstable::Presence;
 use quorate_embedded::{Autopilot, AutopilotSettings, DirLock, FailoverStore, RunningMember};
-use quorate_encryption::unstable::Participant;
+use quorate_encryption::Participant;
 use quorate_machine::Announcement;
 use quorate_macros::async_impl;
 use quorate_seams::sync::Mutex;
@@ -110,8 +110,7 @@ impl Joined {
         let StoreSettings { machines, seams, .. } = settings;
         let own = settings.encryption.clone().map(Arc::new);
         let keys = Participant::new(autopilot.store(), own, Some(Arc::clone(presence)), seams);
-        let (store, upkeep) =
-            quorate_encryption::unstable::start_as(&keys, autopilot.store()).await?;
+        let (store, upkeep) = quorate_encryption::start_as(&keys, autopilot.store()).await?;
         let announcement = machines.announce(store.clone(), autopilot.name(), lease, seams).await?;
         autopilot.allow_vote();
         Ok(Self { store, announcement, keys, _upkeep: upkeep })

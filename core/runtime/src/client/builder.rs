@@ -8,7 +8,7 @@ use crate::variables::{self, Apply};
 use crate::{ClusterId, Keyring, Result, Secret, StateMachine};
 use quorate_embedded::remote::{Lineage, RemoteStore};
 use quorate_embedded::{CloseOnDrop, FailoverStore};
-use quorate_encryption::unstable::Participant;
+use quorate_encryption::Participant;
 use quorate_machine::Machines;
 use quorate_machine::unstable::Unannounced;
 use quorate_placement::unstable::ExternalClient;

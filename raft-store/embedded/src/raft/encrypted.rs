@@ -6,8 +6,7 @@
 use crate::{Error, MemberLauncher, RunningMember};
 use quorate_coordination::retry::may_pass;
 use quorate_coordination::unstable::Presence;
-use quorate_encryption::unstable::Participant;
-use quorate_encryption::{Encryption, Marker};
+use quorate_encryption::{Encryption, Marker, Participant};
 use quorate_machine::Proposer;
 use quorate_macros::async_impl;
 use quorate_member::{Member, Role};
@@ -30,9 +29,6 @@ fn unfit(error: quorate_encryption::Error) -> Error {
     }
 }
 
-/// Starts the task that rewrites stored values while the member with this store leads.
-type StartRewrite = fn(SharedStore, Arc<Encryption>, Seams) -> Task<()>;
-
 /// A launcher whose members encrypt what they store.
 #[derive(Debug)]
 pub struct EncryptingLauncher {
@@ -40,18 +36,12 @@ pub struct EncryptingLauncher {
     /// `None` if there is no configuration.
     with: Option<Arc<Encryption>>,
     seams: Seams,
-    rewrite: StartRewrite,
 }
 
 impl EncryptingLauncher {
     /// Without a configuration, members only check that their store has no encrypted values.
-    pub fn new(
-        launcher: Arc<dyn MemberLauncher>,
-        with: Option<Encryption>,
-        seams: &Seams,
-        rewrite: StartRewrite,
-    ) -> Self {
-        Self { launcher, with: with.map(Arc::new), seams: seams.clone(), rewrite }
+    pub fn new(launcher: Arc<dyn MemberLauncher>, with: Option<Encryption>, seams: &Seams) -> Self {
+        Self { launcher, with: with.map(Arc::new), seams: seams.clone() }
     }
 
     /// The error for a store with encrypted values, when there is no configuration.
@@ -84,7 +74,6 @@ impl MemberLauncher for EncryptingLauncher {
             member,
             with: self.with.clone(),
             seams: self.seams.clone(),
-            rewrite: self.rewrite,
             renewal: Mutex::new(renewal),
             upkeep: Mutex::default(),
         }))
@@ -122,7 +111,6 @@ struct EncryptedMember {
     with: Option<Arc<Encryption>>,
     participant: Arc<Participant>,
     seams: Seams,
-    rewrite: StartRewrite,
     /// Keeps this server's keys announced.
     renewal: Mutex<Option<Task<()>>>,
     /// Follows the keys of the cluster, and rewrites stored values while this member leads.
@@ -136,7 +124,7 @@ impl EncryptedMember {
         let clock = &self.seams.clock;
         let deadline = clock.now() + limit;
         let upkeep = loop {
-            match self.participant.join(self.rewrite).await.map_err(unfit) {
+            match self.participant.join().await.map_err(unfit) {
                 Err(Error::Store(error)) if may_pass(&error) && clock.now() < deadline => {}
                 joined => break joined?,
             }
@@ -182,10 +170,6 @@ impl RunningMember for EncryptedMember {
 
     fn proposer(&self) -> Option<Arc<dyn Proposer>> {
         self.member.proposer()
-    }
-
-    fn is_full(&self) -> bool {
-        self.member.is_full()
     }
 
     fn durable(&self) -> Option<&Member> {

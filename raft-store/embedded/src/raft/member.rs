@@ -131,10 +131,6 @@ impl RunningMember for DurableMember {
         self.member.core().with_reserve()
     }
 
-    fn is_full(&self) -> bool {
-        self.member.is_full()
-    }
-
     fn durable(&self) -> Option<&Member> {
         Some(&self.member)
     }

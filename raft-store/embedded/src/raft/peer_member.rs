@@ -162,10 +162,6 @@ impl RunningMember for PeerMember {
         self.member.reserve()
     }
 
-    fn is_full(&self) -> bool {
-        self.member.is_full()
-    }
-
     fn durable(&self) -> Option<&Member> {
         self.member.durable()
     }

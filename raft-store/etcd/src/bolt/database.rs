@@ -70,12 +70,6 @@ impl<S: Source> Database<S> {
         Ok(Self { source, meta, limits })
     }
 
-    /// Bytes of a page.
-    #[must_use]
-    pub fn page_bytes(&self) -> u32 {
-        self.meta.page_size
-    }
-
     /// Bytes of all pages that have been in use; a file may be longer.
     #[must_use]
     pub fn bytes(&self) -> u64 {

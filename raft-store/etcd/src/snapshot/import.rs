@@ -32,26 +32,13 @@ pub struct RevisionBump(pub u32);
 
 /// Creates the data directory of a member of a new cluster from the data of an etcd: the whole
 /// history, leases, users and roles. Afterwards, start every member with the new cluster id.
+/// `bump` is etcd's `--bump-revision` with `--mark-compacted`.
 ///
 /// # Errors
 /// [`quorate_member::Error::Load`] with an [`Error`] inside if the data is invalid, or if the
 /// database of a data directory lags behind its log; the directory is in use or not empty. A
 /// directory left behind by a failed import can be removed.
 pub async fn import(
-    from: SnapshotFile,
-    data_dir: impl Into<PathBuf> + Send,
-    as_member: Restore,
-    seams: Seams,
-) -> Result<Imported, quorate_member::Error> {
-    import_above(from, RevisionBump::default(), data_dir, as_member, seams).await
-}
-
-/// As [`import`], with a distance between old and new revisions (etcd's `--bump-revision` with
-/// `--mark-compacted`).
-///
-/// # Errors
-/// As [`import`].
-pub async fn import_above(
     from: SnapshotFile,
     bump: RevisionBump,
     data_dir: impl Into<PathBuf> + Send,

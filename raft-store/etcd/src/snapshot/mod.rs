@@ -19,6 +19,6 @@ mod wal;
 
 pub use error::Error;
 pub use file::{SnapshotFile, SnapshotStatus};
-pub use import::{Imported, RevisionBump, import, import_above};
+pub use import::{Imported, RevisionBump, import};
 pub use save::save;
 pub(crate) use stream::stream;

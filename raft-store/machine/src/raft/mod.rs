@@ -10,7 +10,7 @@ use crate::machines::Cipher;
 use crate::pace::Pace;
 use crate::{Machines, replay};
 use bytes::Bytes;
-use quorate_encryption::unstable::Writer;
+use quorate_encryption::Writer;
 use quorate_member::{
     LeaderMachine, Machine, MachineEffects, MachineError, MachineView, MemberOptions,
     SalvageOptions,

@@ -4,7 +4,7 @@ use crate::cluster::{TIMEOUT, free_addresses, lone, options, peers, promote, sta
 use futures::future::join;
 use quorate_auth::AuthChange;
 use quorate_member::{
-    ClusterMember, Error, Member, MemberOptions, Restore, Role, restore, restore_above,
+    ClusterMember, Error, Member, MemberOptions, Restore, Role, restore, restore_at,
 };
 use quorate_seams::Seams;
 use quorate_store::{RangeRequest, Store, Txn};
@@ -167,7 +167,7 @@ async fn a_revision_bump_prevents_reuse_of_revisions_after_a_restore() {
     let addresses = free_addresses(1);
     let options = restored(&root.path().join("new"), 1, &addresses);
     let (dir, to) = (options.data_dir.clone(), as_member(1, &voters(&addresses)));
-    restore_above(file, 1000, dir, to, Seams::system()).await.unwrap();
+    restore_at(file, |last| Revision(last.0 + 1000), dir, to, Seams::system()).await.unwrap();
     let begun = Revision(last.0 + 1000);
     for round in 0..2 {
         let restored = start_ready(options.clone()).await;

@@ -5,7 +5,6 @@
 use super::participant::{POLL_INTERVAL, Participant};
 use super::proposal::Changes;
 use super::record::{ANNOUNCEMENTS, Announced, Announcement, Record, Scope, Stored};
-use super::upkeep::StartRewrite;
 use super::writer::Unfit;
 use crate::rewrite::first_unreadable;
 use crate::start::KEY_CHECK;
@@ -38,12 +37,12 @@ impl Participant {
     ///
     /// # Errors
     /// The keys do not fit the cluster, or the store failed.
-    pub async fn join(self: &Arc<Self>, rewrite: StartRewrite) -> Result<Task<()>, Error> {
+    pub async fn join(self: &Arc<Self>) -> Result<Task<()>, Error> {
         self.check_former_keys().await?;
         let mut waited = Duration::ZERO;
         loop {
             match self.attempt().await? {
-                Attempt::Admitted => return Ok(spawn(Arc::clone(self).keep_up(rewrite))),
+                Attempt::Admitted => return Ok(spawn(Arc::clone(self).keep_up())),
                 Attempt::Repeat => {}
                 Attempt::Blocked(reason) if waited >= PATIENCE => {
                     return Err(Error::Disagreement { reason });

@@ -20,5 +20,4 @@ mod writer;
 pub use participant::Participant;
 pub use record::RECORD;
 pub(crate) use record::Stored;
-pub use upkeep::StartRewrite;
 pub use writer::Writer;

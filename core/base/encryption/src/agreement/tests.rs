@@ -1,8 +1,7 @@
 //! Instances with different keys on one store. Each of them rewrites, as if it led.
 
 use super::{Participant, RECORD, Writer};
-use crate::unstable::start_as;
-use crate::{Encryption, Error, Keyring, Marker, count_outdated, seal};
+use crate::{Encryption, Error, Keyring, Marker, count_outdated, seal, start_as};
 use quorate_coordination::unstable::Presence;
 use quorate_seams::{RuntimeClock, Seams, Task, timeout};
 use quorate_store::{KeyRange, MemoryStore, Op, RangeRequest, SharedStore, Txn};

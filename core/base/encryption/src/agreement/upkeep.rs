@@ -7,10 +7,11 @@ use super::participant::{FRESHNESS, POLL_INTERVAL, Participant};
 use super::proposal::Changes;
 use super::record::{RECORD, Record, Stored};
 use super::writer::Unfit;
-use crate::{Encryption, Error};
+use crate::{Encryption, Error, rewrite_all};
 use futures::StreamExt;
+use quorate_coordination::while_leading;
 use quorate_macros::async_impl;
-use quorate_seams::{Seams, Task, spawn, timeout};
+use quorate_seams::{Task, spawn, timeout};
 use quorate_store::{
     Compare, Error as StoreError, KeyRange, SharedStore, Store, Txn, TxnResponse, WatchRequest,
 };
@@ -18,9 +19,6 @@ use quorate_types::{Revision, Term};
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// Starts the task that rewrites stored values while the member with this store leads.
-pub type StartRewrite = fn(SharedStore, Arc<Encryption>, Seams) -> Task<()>;
 
 /// The record is read at least this often, in case a watch has gone silent.
 const READ_INTERVAL: Duration = Duration::from_secs(60);
@@ -43,13 +41,13 @@ struct Candidate {
 }
 
 impl Participant {
-    pub(super) async fn keep_up(self: Arc<Self>, rewrite: StartRewrite) {
+    pub(super) async fn keep_up(self: Arc<Self>) {
         if self.own.is_none() && self.presence.is_none() {
             return;
         }
         let mut progress = Progress::default();
         loop {
-            let reason = match self.step(&mut progress, rewrite).await {
+            let reason = match self.step(&mut progress).await {
                 Ok(()) => continue,
                 Err(Error::Store(error)) => {
                     tracing::debug!(%error, "cannot follow the encryption keys of the cluster");
@@ -67,7 +65,7 @@ impl Participant {
     }
 
     /// Makes the next change, or waits until there may be one.
-    async fn step(&self, progress: &mut Progress, rewrite: StartRewrite) -> Result<(), Error> {
+    async fn step(&self, progress: &mut Progress) -> Result<(), Error> {
         let (stored, fit) = self.read().await?;
         let writing = match (fit, &stored.record) {
             (Ok(writing), _) => writing,
@@ -82,7 +80,7 @@ impl Participant {
         if let Some(with) = writing
             && progress.rewriting.as_ref().is_none_or(|(revision, _)| *revision != stored.modified)
         {
-            progress.rewriting = Some((stored.modified, self.rewrite(&stored, with, rewrite)));
+            progress.rewriting = Some((stored.modified, self.rewrite(&stored, with)));
         }
         let Some(record) = &stored.record else { return self.create_record(&stored).await };
         if self.own.as_ref().is_some_and(|own| !stored.follows(own)) {
@@ -134,15 +132,18 @@ impl Participant {
         timeout(&*self.seams.clock, READ_INTERVAL, changed).await.unwrap_or(Ok(()))
     }
 
-    fn rewrite(&self, stored: &Stored, with: Arc<Encryption>, start: StartRewrite) -> Task<()> {
-        let store =
+    /// Runs [`rewrite_all`] while the member with this store leads.
+    fn rewrite(&self, stored: &Stored, with: Arc<Encryption>) -> Task<()> {
+        let store: SharedStore =
             Arc::new(Conditional { store: self.raw.clone(), condition: stored.unchanged() });
         let seams = self.seams.clone();
         // Until then others may write by the former record, and the end of a rewrite has to mean that they no longer do.
         let delay = if self.presence.is_some() { 2 * FRESHNESS } else { Duration::ZERO };
         spawn(async move {
             seams.clock.sleep(delay).await;
-            let _rewriting = start(store, with, seams);
+            let _rewriting = while_leading(store.clone(), move |_| {
+                rewrite_all(store.clone(), with.clone(), seams.clone())
+            });
             pending::<()>().await;
         })
     }

@@ -3,8 +3,7 @@
 use super::draft::Draft;
 use super::timers::Condition;
 use crate::workloads::rows::{Allocation, Run};
-use quorate_cron::Schedule;
-use quorate_cron::unstable::due;
+use quorate_cron::{Schedule, due};
 use quorate_seams::Backoff;
 use quorate_supervisor::ProgramState;
 use std::time::Duration;

@@ -128,10 +128,6 @@ impl RunningMember for SeedMember {
         self.member.reserve()
     }
 
-    fn is_full(&self) -> bool {
-        self.member.is_full()
-    }
-
     fn durable(&self) -> Option<&Member> {
         self.member.durable()
     }

@@ -21,7 +21,7 @@ mod status;
 mod wal_dir;
 
 use arguments::{Arguments, Failure, UsageError};
-use quorate_etcd::snapshot::{Imported, RevisionBump, SnapshotFile, import_above, save};
+use quorate_etcd::snapshot::{Imported, RevisionBump, SnapshotFile, import, save};
 use quorate_etcd::{InitialCluster, InitialMember};
 use quorate_member::{Restore, SalvageOptions};
 use quorate_metrics::draw_progress;
@@ -140,7 +140,7 @@ async fn restore(from: SnapshotFile, arguments: &Arguments) -> Result<String, Fa
     }
     let as_member = Restore::new(initial.cluster, id, initial.voters());
     let Imported { loaded, users, roles, alarms_dropped, .. } =
-        import_above(from, bump, data_dir, as_member, Seams::system()).await?;
+        import(from, bump, data_dir, as_member, Seams::system()).await?;
     if let Some(wal_dir) = wal_dir {
         wal_dir::take(&Path::new(data_dir).join("log"), wal_dir)?;
     }

@@ -11,7 +11,7 @@ mod users;
 
 use crate::support::{CLUSTER, MEMBER};
 use quorate_etcd::bolt::{Layout, Writer};
-use quorate_etcd::snapshot::{self, Imported, SnapshotFile};
+use quorate_etcd::snapshot::{self, Imported, RevisionBump, SnapshotFile};
 use quorate_member::{ClusterMember, Error, Restore, Role};
 use quorate_seams::Seams;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,8 @@ use std::path::{Path, PathBuf};
 /// Creates a data directory for quorate-etcd from the data of an etcd.
 async fn imported(from: SnapshotFile, dir: &Path) -> Result<Imported, Error> {
     let members = vec![ClusterMember::new(MEMBER, "127.0.0.1:1".to_owned(), Role::Voter)];
-    snapshot::import(from, dir, Restore::new(CLUSTER, MEMBER, members), Seams::system()).await
+    let as_member = Restore::new(CLUSTER, MEMBER, members);
+    snapshot::import(from, RevisionBump::default(), dir, as_member, Seams::system()).await
 }
 
 /// The cause inside a member's error.

@@ -13,7 +13,7 @@ use crate::objects::separate_commits::commit_separately;
 use crate::objects::{edit, field, namespaces};
 use desired::Jobs;
 use events::Event;
-use quorate_cron::unstable::due;
+use quorate_cron::due;
 use quorate_kinds::cron::{Schedule, ScheduleError};
 use quorate_kinds::{CronJob, CronJobSpec, Job};
 use quorate_macros::async_impl;

@@ -1,6 +1,6 @@
 use super::*;
 use crate::testing::{World, denying, job_template, key, kind, manifest, with_spec};
-use quorate_cron::unstable::Due;
+use quorate_cron::Due;
 use serde_json::json;
 
 fn at(text: &str) -> i64 {

@@ -1,3 +1,0 @@
-//! Unstable: only for Quorate's own crates.
-
-pub use crate::times::{Due, due};
