@@ -210,7 +210,13 @@ impl ProxiedServices {
             }
         }
         let (policies, seams, begin) = (Arc::clone(&cache), Seams::system(), Instant::now());
-        let proxy = Proxy::start_in(mode, Arc::clone(&cache), policies, seams, Default::default());
+        let proxy = Proxy::start_with_policies(
+            mode,
+            Arc::clone(&cache),
+            policies,
+            seams,
+            Default::default(),
+        );
         let mut served = Self { proxy, cache, feeder, after: 0.0 };
         if mode == ProxyMode::Nftables {
             let has_all = async || served.proxy.in_kernel() == addresses.len();

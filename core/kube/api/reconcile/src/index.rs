@@ -9,8 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Pods by the name of their node.
 pub const NODE: &str = "quorate/node";
-/// Objects that select pods: services, workloads and disruption budgets. Look up [`selector_keys`].
-pub const SELECTOR: &str = "quorate/selector";
 /// Pods with the finalizer of a job, by [`job_key`] of that job.
 pub const JOB: &str = "quorate/job";
 /// Pods that request ports of their node (`hostPort`), all under an empty value.
@@ -34,7 +32,7 @@ pub const INGRESS: &str = "quorate/ingress";
 #[doc(hidden)]
 pub const BALANCER_PORT: &str = "quorate/balancer-port";
 
-/// The objects of [`SELECTOR`] by kind, namespace, and all labels for which they require one value, in order.
+/// Services, workloads and disruption budgets by kind, namespace, and all labels for which they require one value, in order.
 pub(crate) const SELECTOR_PATH: &str = "quorate/selector-path";
 /// Objects by [`field_key`] of their field in [`SELECTABLE`].
 pub(crate) const FIELD: &str = "quorate/field";
@@ -56,11 +54,10 @@ const SELECTING: [&str; 6] =
 /// The annotation with the storage class of claims and volumes, from before there was a field for it.
 const CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
 
-pub(crate) const STANDARD: [Definition; 13] = [
+pub(crate) const STANDARD: [Definition; 12] = [
     Definition { name: FIELD, values: Values::One(field) },
     Definition { name: NODE, values: Values::One(node) },
     Definition { name: HOST_PORT, values: Values::One(host_port) },
-    Definition { name: SELECTOR, values: Values::One(selector) },
     Definition { name: SELECTOR_PATH, values: Values::One(selector_path) },
     Definition { name: INGRESS, values: Values::One(ingress) },
     Definition { name: BALANCER_PORT, values: Values::Many(balancer_ports) },
@@ -109,16 +106,6 @@ const INDEXED_FIELDS: Excerpt = {
 pub(crate) fn looked_at(definitions: &[Definition]) -> Excerpt {
     // The index of an application may read any field.
     if definitions.len() > STANDARD.len() { Excerpt::Whole } else { INDEXED_FIELDS }
-}
-
-/// The values under which [`SELECTOR`] has everything that may select an object with these labels.
-/// Whether it does depends on its whole selector.
-pub fn selector_keys(
-    namespace: &str,
-    labels: &BTreeMap<String, String>,
-) -> impl Iterator<Item = String> {
-    let pair = move |(label, value): (&String, &String)| label_key(namespace, label, value);
-    labels.iter().map(pair).chain([format!("{namespace}/")])
 }
 
 /// The index value of a label in a namespace.
@@ -185,22 +172,6 @@ fn host_port(object: &Object) -> Option<String> {
     let mut ports = containers.filter_map(|container| container.get("ports")?.as_array()).flatten();
     let is_of_host = |port: &Value| port["hostPort"].as_u64().is_some_and(|number| number > 0);
     ports.any(is_of_host).then(String::new)
-}
-
-/// One of the selector's labels is enough to find the object. Without labels it may select every
-/// pod of its namespace.
-fn selector(object: &Object) -> Option<String> {
-    let labels = match object.kind.as_str() {
-        "Service" if object.api_version == "v1" => object.pointer("/spec/selector")?.as_object(),
-        kind if SELECTING.contains(&kind) => {
-            object.pointer("/spec/selector/matchLabels").and_then(Value::as_object)
-        }
-        _ => return None,
-    };
-    let pair = labels.and_then(|labels| labels.iter().next());
-    let pair = pair.map(|(label, value)| format!("{label}={}", value.as_str().unwrap_or_default()));
-    let namespace = object.metadata.namespace.as_deref().unwrap_or_default();
-    Some(format!("{namespace}/{}", pair.unwrap_or_default()))
 }
 
 pub(crate) fn selector_root(kind: &str, namespace: &str) -> String {
@@ -346,35 +317,6 @@ mod tests {
 
     fn names(cache: &Cache, index: &'static str, value: &str) -> Vec<String> {
         cache.snapshot().objects_by(index, value).iter().map(|it| it.key().name).collect()
-    }
-
-    #[test]
-    fn selectors_are_found_by_pod_labels() {
-        let (cache, feeder) = Cache::builder().synced(Arc::default(), []);
-        let set = |labels: Value| {
-            json!({ "apiVersion": "apps/v1", "kind": "ReplicaSet",
-            "metadata": {}, "spec": { "selector": labels } })
-        };
-        feeder.put(named(set(json!({ "matchLabels": { "app": "web", "tier": "a" } })), "web"));
-        feeder.put(named(set(json!({ "matchLabels": { "app": "db" } })), "db"));
-        let rule = json!({ "key": "app", "operator": "Exists" });
-        feeder.put(named(set(json!({ "matchExpressions": [rule] })), "any"));
-        let service = json!({ "apiVersion": "v1", "kind": "Service", "metadata": {},
-            "spec": { "selector": { "tier": "a" } } });
-        feeder.put(named(service.clone(), "service"));
-        let mut headless = service;
-        headless["spec"] = json!({});
-        feeder.put(named(headless, "without-selector"));
-        let labels = [("app", "web"), ("tier", "a")].map(|(k, v)| (k.to_owned(), v.to_owned()));
-        let labels = BTreeMap::from(labels);
-        let found = |namespace: &str| -> Vec<String> {
-            let keys = selector_keys(namespace, &labels);
-            let mut names = Vec::from_iter(keys.flat_map(|key| names(&cache, SELECTOR, &key)));
-            names.sort();
-            names
-        };
-        assert_eq!(found("shop"), ["any", "service", "web"]);
-        assert!(found("elsewhere").is_empty());
     }
 
     #[test]

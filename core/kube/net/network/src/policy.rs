@@ -16,7 +16,7 @@
 //!
 //! A pod starts before its address is published in its status. Until then, the proxy cannot tell
 //! which policies select a client, and makes it wait. A node learns of a pod on another machine only
-//! when it needs to ([`NodeScopes`]), and its proxies do not connect to that pod until then.
+//! when it needs to ([`Audiences`]), and its proxies do not connect to that pod until then.
 
 mod audience;
 mod budget;
@@ -30,7 +30,6 @@ mod policies;
 mod ranges;
 mod read;
 mod report;
-mod scope;
 mod sockets;
 mod sources;
 mod view;
@@ -40,7 +39,6 @@ pub use audience::{Audience, Audiences};
 pub(crate) use budget::MAX_RULES;
 pub use ranges::Ranges;
 pub use report::{CONDITION, PolicyReporter};
-pub use scope::NodeScopes;
 pub use sockets::{SocketPolicies, SocketPolicyWatch};
 pub use view::{is_complete, view, view_of};
 pub use watch::PolicyWatch;

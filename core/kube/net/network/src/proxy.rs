@@ -126,27 +126,9 @@ pub struct Proxy {
 impl Proxy {
     /// Serves every Service in the cache and follows its changes: on the Service's own address and,
     /// depending on its type, on ports of the nodes on this machine.
-    #[must_use]
-    pub fn start(cache: Arc<Cache>, seams: Seams, options: ProxyOptions) -> Self {
-        let policies = Arc::clone(&cache);
-        Self::start_with_policies(cache, policies, seams, options)
-    }
-
-    /// Like [`Proxy::start`], with a separate cache for NetworkPolicies and the pods that they
-    /// refer to.
+    /// `policies` has the NetworkPolicies and the pods that they refer to, and may be the same cache.
     #[must_use]
     pub fn start_with_policies(
-        cache: Arc<Cache>,
-        policies: Arc<Cache>,
-        seams: Seams,
-        options: ProxyOptions,
-    ) -> Self {
-        Self::start_in(ProxyMode::default(), cache, policies, seams, options)
-    }
-
-    /// Like [`Proxy::start_with_policies`], with a choice between kernel and proxy.
-    #[must_use]
-    pub fn start_in(
         mode: ProxyMode,
         cache: Arc<Cache>,
         policies: Arc<Cache>,
@@ -156,8 +138,8 @@ impl Proxy {
         Self::run(mode, cache, policies, Shared::new(seams, options))
     }
 
-    /// Like [`Proxy::start_with_policies`]. With a data directory, it also looks for the ports of the machine's
-    /// other programs, and remembers them there, so that no Service takes one while its program is down.
+    /// Like [`Proxy::start_with_policies`] in the default mode. With a data directory, it also looks for the ports of
+    /// the machine's other programs, and remembers them there, so that no Service takes one while its program is down.
     #[must_use]
     pub fn start_with_dir(
         dir: Option<&Path>,

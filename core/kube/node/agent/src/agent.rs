@@ -162,8 +162,8 @@ impl Agent {
         logs::stream(&self.node, &self.managers.pods, pod, container, options).await
     }
 
-    /// Streams the output of a container of a pod on this node, including new output until the pod
-    /// terminates. If reading fails, the last item of the stream is the error.
+    /// Streams the output of a container of a pod on this node, including new output until the container
+    /// exits, as `kubectl logs --follow` does. If reading fails, the last item of the stream is the error.
     ///
     /// # Errors
     /// [`Error::NoPod`] or [`Error::NoRun`].
@@ -174,21 +174,7 @@ impl Agent {
         options: LogOptions,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, Error> {
         let (node, pods) = (self.node.clone(), self.managers.pods.clone());
-        logs::follow(node, pods, pod, container, options, logs::Until::PodEnds)
-    }
-
-    /// Like [`Self::follow_logs`], but ends when the container exits, as `kubectl logs --follow` does.
-    ///
-    /// # Errors
-    /// The same.
-    pub fn follow_run_logs(
-        &self,
-        pod: &ObjectKey,
-        container: &str,
-        options: LogOptions,
-    ) -> Result<BoxStream<'static, io::Result<Bytes>>, Error> {
-        let (node, pods) = (self.node.clone(), self.managers.pods.clone());
-        logs::follow(node, pods, pod, container, options, logs::Until::RunEnds)
+        logs::follow(node, pods, pod, container, options)
     }
 
     /// A page of the kubelet API, such as the metrics of containers, for whichever server serves it.

@@ -394,7 +394,7 @@ pub async fn own_address(pods: PodAddresses, cidrs: &DeclaredCidrs, chosen: bool
     }
     // This adds the address if it can. If not, the agent finds out again and reports the reason.
     let cidrs = cidrs.clone();
-    let _ = spawn_blocking(move || pods.try_networks_in(&cidrs)).await;
+    let _ = spawn_blocking(move || pods.try_networks(&cidrs)).await;
     match is_local(pods.host().into()) {
         true => pods.host(),
         false => pods.on_loopback().host(),

@@ -202,26 +202,22 @@ struct Containers;
 
 #[async_impl]
 impl PodLogs for Containers {
-    async fn read(&self, pod: &ObjectKey, _: &str, query: &LogQuery) -> Result<String, String> {
+    /// A followed log ends at once, as at the restart of a node's agent, while the pod continues.
+    async fn output(
+        &self,
+        pod: &ObjectKey,
+        _: &str,
+        query: &LogQuery,
+        _: bool,
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, String> {
         let (second, line) = match query.since_ms {
             Some(_) => (1, "still there"),
             None if pod.name.starts_with("broken") => (0, LAST_WORDS),
             None => (0, "ready to serve"),
         };
         let stamp = format!("2026-01-01T00:00:0{second}.5Z ");
-        Ok(format!("{}{line}\n", if query.timestamps { &stamp } else { "" }))
-    }
-
-    /// Like the restart of a node's agent: the response ends, but the pod continues.
-    async fn output(
-        &self,
-        pod: &ObjectKey,
-        container: &str,
-        query: &LogQuery,
-        follow: bool,
-    ) -> Result<Option<BoxStream<'static, io::Result<Bytes>>>, String> {
-        let text = self.read(pod, container, query).await?;
-        Ok(follow.then(|| futures::stream::iter([Ok(Bytes::from(text))]).boxed()))
+        let text = format!("{}{line}\n", if query.timestamps { &stamp } else { "" });
+        Ok(futures::stream::iter([Ok(Bytes::from(text))]).boxed())
     }
 }
 

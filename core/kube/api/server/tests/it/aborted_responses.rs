@@ -17,7 +17,6 @@ use quorate_store::Txn;
 use serde_json::json;
 use std::io::{self, Read};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// A log whose second line cannot be read.
@@ -26,19 +25,15 @@ struct Truncated;
 
 #[async_impl]
 impl PodLogs for Truncated {
-    async fn read(&self, _: &ObjectKey, _: &str, _: &LogQuery) -> Result<String, String> {
-        Err("it cannot be read".to_owned())
-    }
-
     async fn output(
         &self,
         _: &ObjectKey,
         _: &str,
         _: &LogQuery,
         _: bool,
-    ) -> Result<Option<BoxStream<'static, io::Result<Bytes>>>, String> {
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, String> {
         let lines = [Ok(Bytes::from("one\n")), Err(io::Error::other("the disk is broken"))];
-        Ok(Some(iter(lines).boxed()))
+        Ok(iter(lines).boxed())
     }
 }
 
@@ -62,20 +57,6 @@ fn truncated_port(_: &ObjectKey, _: u16) -> Result<PodConnection, PodStreamError
         far.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 8\r\n\r\none\n").await.unwrap();
     }));
     Ok(Box::new(near))
-}
-
-/// A log that can only be read as a whole, and only once.
-#[derive(Debug, Default)]
-struct Once(AtomicBool);
-
-#[async_impl]
-impl PodLogs for Once {
-    async fn read(&self, _: &ObjectKey, _: &str, _: &LogQuery) -> Result<String, String> {
-        match self.0.swap(true, Ordering::Relaxed) {
-            false => Ok("one\n".to_owned()),
-            true => Err("the node is gone".to_owned()),
-        }
-    }
 }
 
 /// The body of a response that must begin well and then fail.
@@ -129,7 +110,7 @@ async fn a_watch_that_cannot_send_an_event_is_aborted() {
 async fn a_truncated_proxied_response_is_aborted() {
     let world = World::start().await;
     create(&world.objects, pod("web", "web")).await;
-    let api = Api::new(world.objects.clone()).with_logs(Arc::new(Once::default()));
+    let api = Api::new(world.objects.clone()).with_logs(Arc::new(Truncated));
     let api = api.with_streams(Arc::new(Ports(truncated_port))).with_paths(Arc::new(Truncated));
     let server = listen(api).await;
     let pod = "/api/v1/namespaces/default/pods/web";

@@ -107,18 +107,14 @@ impl PodStreams for Nodes {
 
 #[async_impl]
 impl PodLogs for Nodes {
-    async fn read(&self, _: &ObjectKey, _: &str, _: &LogQuery) -> Result<String, String> {
-        Ok(String::new())
-    }
-
     async fn output(
         &self,
         _: &ObjectKey,
         _: &str,
         _: &LogQuery,
         _: bool,
-    ) -> Result<Option<BoxStream<'static, io::Result<Bytes>>>, String> {
-        Ok(Some(pending().boxed()))
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, String> {
+        Ok(pending().boxed())
     }
 }
 

@@ -2,10 +2,13 @@
 
 use crate::client::raw_get;
 use crate::world::{World, create, listen, pod};
+use bytes::Bytes;
+use futures::stream::{BoxStream, StreamExt, iter};
 use quorate_macros::async_impl;
 use quorate_resources::ObjectKey;
 use quorate_seams::spawn;
 use quorate_server::{Api, LogQuery, PodLogs};
+use std::io;
 use std::sync::Arc;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt};
 use tokio::net::TcpStream;
@@ -20,10 +23,16 @@ struct Slow {
 
 #[async_impl]
 impl PodLogs for Slow {
-    async fn read(&self, _: &ObjectKey, _: &str, _: &LogQuery) -> Result<String, String> {
+    async fn output(
+        &self,
+        _: &ObjectKey,
+        _: &str,
+        _: &LogQuery,
+        _: bool,
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, String> {
         self.asked.notify_one();
         self.read.notified().await;
-        Ok("all of it\n".to_owned())
+        Ok(iter([Ok(Bytes::from("all of it\n"))]).boxed())
     }
 }
 

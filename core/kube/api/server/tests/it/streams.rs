@@ -8,7 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures::channel::mpsc;
-use futures::stream::{BoxStream, StreamExt, once, select, unfold};
+use futures::stream::{BoxStream, StreamExt, iter, once, select, unfold};
 use futures::{SinkExt, sink};
 use hyper::header::{AUTHORIZATION, ORIGIN, SEC_WEBSOCKET_PROTOCOL};
 use quorate_macros::async_impl;
@@ -21,6 +21,7 @@ use quorate_server::{
 };
 use quorate_test_support::eventually;
 use serde_json::json;
+use std::io;
 use std::net::SocketAddr;
 use std::process::{Output, Stdio};
 use std::sync::Arc;
@@ -71,8 +72,14 @@ impl PodStreams for Machine {
 
 #[async_impl]
 impl PodLogs for Machine {
-    async fn read(&self, _: &ObjectKey, container: &str, _: &LogQuery) -> Result<String, String> {
-        Ok(format!("{container} is alive\n"))
+    async fn output(
+        &self,
+        _: &ObjectKey,
+        container: &str,
+        _: &LogQuery,
+        _: bool,
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, String> {
+        Ok(iter([Ok(Bytes::from(format!("{container} is alive\n")))]).boxed())
     }
 }
 

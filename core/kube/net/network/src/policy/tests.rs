@@ -232,9 +232,9 @@ proptest! {
         objects[0]["spec"]["nodeName"] = "a".into();
         let feeder = cached(objects.into_iter().chain([slice]));
         let (all, nodes) = (feeder.snapshot(), BTreeSet::from(["a".to_owned()]));
-        let (scopes, kind) = (NodeScopes::read(&all), GroupKind::new("", "Pod"));
-        let needed: BTreeSet<_> = scopes.own("a").chain(scopes.others(&nodes)).collect();
-        for pod in all.objects(&kind).filter(|pod| !needed.contains(&pod.key())) {
+        let (audiences, kind) = (Audiences::read(&all), GroupKind::new("", "Pod"));
+        let is_needed = |audience: Audience| audience.is_on(&nodes) || audience.includes(&nodes);
+        for pod in all.objects(&kind).filter(|pod| !is_needed(audiences.of(&pod.key()))) {
             feeder.remove(&kind, pod.key());
         }
         let (whole, scoped) = (PolicyTable::read(&all), PolicyTable::read(&feeder.snapshot()));

@@ -58,7 +58,7 @@ async fn refusal() -> String {
     let cache = Cache::start(objects.clone()).await.unwrap();
     let (all, policies) = (Arc::clone(&cache), Arc::clone(&cache));
     let mode = ProxyMode::Userspace;
-    let proxy = Proxy::start_in(mode, all, policies, seams.clone(), Default::default());
+    let proxy = Proxy::start_with_policies(mode, all, policies, seams.clone(), Default::default());
     let _proxy = proxy.with_events(Arc::clone(&cache), objects);
     let told = cache.until(&seams.clock, LIMIT, |snapshot| {
         let event = snapshot.objects(&GroupKind::new("", "Event")).next()?;

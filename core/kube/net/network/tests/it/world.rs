@@ -71,7 +71,7 @@ fn start(mode: ProxyMode, runtime: &Runtime) -> (Proxy, Feeder) {
     let (cache, feeder) = Cache::builder().syncing(Arc::new(quorate_kinds::registry()), []);
     let cache = runtime.block_on(cache.wait_for_sync());
     let policies = Arc::clone(&cache);
-    (Proxy::start_in(mode, cache, policies, Seams::system(), Default::default()), feeder)
+    (Proxy::start_with_policies(mode, cache, policies, Seams::system(), Default::default()), feeder)
 }
 
 impl World {

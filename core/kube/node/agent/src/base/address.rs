@@ -55,20 +55,12 @@ impl PodAddresses {
     }
 
     /// Checks whether this machine can give pods with these addresses networks of their own, by
-    /// setting up the node's part of the network. An agent that starts later takes it over. Blocks
-    /// briefly.
+    /// setting up the node's part of the network of a cluster that has declared `cidrs`. An agent that
+    /// starts later takes it over. Blocks briefly.
     ///
     /// # Errors
     /// Why this is not possible.
-    pub fn try_networks(&self) -> Result<(), String> {
-        self.try_networks_in(&DeclaredCidrs::default())
-    }
-
-    /// Like [`Self::try_networks`], in a cluster that has declared these ranges.
-    ///
-    /// # Errors
-    /// Why this is not possible.
-    pub fn try_networks_in(&self, cidrs: &DeclaredCidrs) -> Result<(), String> {
+    pub fn try_networks(&self, cidrs: &DeclaredCidrs) -> Result<(), String> {
         let opened = PodNetwork::open_in(self.subnet(), &cidrs.around(self.subnet()));
         opened.map(drop).map_err(|error| error.to_string())
     }

@@ -90,8 +90,7 @@ impl PodRange {
         if is_fixed && has_nodes {
             // There are no loopback addresses to fall back to.
             let (pods, declared) = (settled.node(0).map_err(rejected)?, settled.declared.clone());
-            checked(move || permitted().and_then(|()| Ok(pods.try_networks_in(&declared)?)))
-                .await?;
+            checked(move || permitted().and_then(|()| Ok(pods.try_networks(&declared)?))).await?;
         }
         Ok(settled)
     }
@@ -231,7 +230,7 @@ fn possible(ranges: &[ClusterRange]) -> Result<ClusterRange, ContextError> {
     let mut refused = String::new();
     for range in ranges {
         let pods = PodAddresses::new(range.node_subnet(0), 24);
-        match pods.and_then(|pods| pods.try_networks()) {
+        match pods.and_then(|pods| pods.try_networks(&DeclaredCidrs::default())) {
             Ok(()) => return Ok(*range),
             Err(reason) => refused = reason,
         }

@@ -74,7 +74,7 @@ async fn a_followed_log_ends_with_its_run() {
     };
     let [early, late] = [(); 2].map(|()| {
         agent
-            .follow_run_logs(&key("web"), "main", LogOptions::default())
+            .follow_logs(&key("web"), "main", LogOptions::default())
             .unwrap()
             .try_collect::<Vec<_>>()
     });

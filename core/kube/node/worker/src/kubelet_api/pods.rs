@@ -109,48 +109,23 @@ fn message(error: impl ToString) -> String {
 
 #[async_impl]
 impl PodLogs for Pods {
-    async fn read(
-        &self,
-        pod: &ObjectKey,
-        container: &str,
-        query: &LogQuery,
-    ) -> Result<String, String> {
-        let output = self.read_bytes(pod, container, query).await?;
-        Ok(String::from_utf8_lossy(&output).into_owned())
-    }
-
-    async fn read_bytes(
-        &self,
-        pod: &ObjectKey,
-        container: &str,
-        query: &LogQuery,
-    ) -> Result<Bytes, String> {
-        let options = log_options(query);
-        match self.node_of(pod).await? {
-            Node::Local(agent) => {
-                agent.log_bytes(pod, Some(container), options).await.map_err(message)
-            }
-            Node::Remote(node) => node.log_bytes(pod, container, &options).await.map_err(message),
-        }
-    }
-
     async fn output(
         &self,
         pod: &ObjectKey,
         container: &str,
         query: &LogQuery,
         follow: bool,
-    ) -> Result<Option<BoxStream<'static, io::Result<Bytes>>>, String> {
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, String> {
         let options = log_options(query);
         let output = match self.node_of(pod).await? {
-            Node::Local(agent) if follow => agent.follow_run_logs(pod, container, options),
+            Node::Local(agent) if follow => agent.follow_logs(pod, container, options),
             Node::Local(agent) => agent.stream_logs(pod, container, options).await,
             Node::Remote(node) => {
                 let output = node.stream_logs(pod, container, &options, follow).await;
-                return output.map(Some).map_err(message);
+                return output.map_err(message);
             }
         };
-        output.map(Some).map_err(message)
+        output.map_err(message)
     }
 }
 

@@ -10,22 +10,14 @@ use crate::served::Served;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
-use futures::stream::{BoxStream, iter, try_unfold};
+use futures::stream::BoxStream;
 use hyper::Method;
-use quorate_resources::pod::view;
-use quorate_resources::{GroupKind, Object, ObjectKey, timestamp};
-use quorate_seams::{Seams, SharedClock};
+use quorate_resources::{ObjectKey, timestamp};
+use quorate_seams::Seams;
 use serde_json::Value;
 use std::fmt;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
-
-/// The memory reserved for a log while it is read. Few logs are longer, and only a limited number is read at once.
-const LOG_BYTES: u64 = 4 << 20;
-
-/// How often a followed log is read again.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Which part of the output to read, and how to format it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,45 +37,18 @@ pub struct LogQuery {
 /// Reads the output of pods.
 #[async_trait]
 pub trait PodLogs: Send + Sync + fmt::Debug + 'static {
-    /// The output of a container so far.
+    /// The output of a container as a stream, so that a long log is never in memory as a whole. With `follow`, the
+    /// stream goes on until the container exits. An error is the last item, and the response fails with that error.
     ///
     /// # Errors
     /// Why there is no output: the container has not started, or no node runs the pod.
-    async fn read(
-        &self,
-        pod: &ObjectKey,
-        container: &str,
-        query: &LogQuery,
-    ) -> Result<String, String>;
-
-    /// Like [`PodLogs::read`], but with the bytes unchanged.
-    ///
-    /// # Errors
-    /// As for [`PodLogs::read`].
-    async fn read_bytes(
-        &self,
-        pod: &ObjectKey,
-        container: &str,
-        query: &LogQuery,
-    ) -> Result<Bytes, String> {
-        self.read(pod, container, query).await.map(Bytes::from)
-    }
-
-    /// The output of a container as a stream, so that a long log is never in memory as a whole. With `follow`, the
-    /// stream goes on until the pod ends. An error is the last item, and the response fails with it. `None` if the
-    /// output can only be read as a whole.
-    ///
-    /// # Errors
-    /// As for [`PodLogs::read`].
     async fn output(
         &self,
-        _pod: &ObjectKey,
-        _container: &str,
-        _query: &LogQuery,
-        _follow: bool,
-    ) -> Result<Option<BoxStream<'static, io::Result<Bytes>>>, String> {
-        Ok(None)
-    }
+        pod: &ObjectKey,
+        container: &str,
+        query: &LogQuery,
+        follow: bool,
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, String>;
 }
 
 /// Handles a request for a pod's log.
@@ -102,7 +67,7 @@ pub(crate) async fn log(
     let object = api.objects(false).get(&target.info.group_kind(), &key).await?;
     let pod = serde_json::to_value(&object).unwrap_or_default();
     let container = container(&key, &pod, call.query.text("container"))?;
-    let mut query = query(call, api.objects(false).seams())?;
+    let query = query(call, api.objects(false).seams())?;
     if pod["spec"]["nodeName"].as_str().is_none_or(str::is_empty) {
         // There is no output yet.
         return Ok(reply::text(204, ""));
@@ -110,24 +75,7 @@ pub(crate) async fn log(
     let follows = call.query.flag("follow")?;
     let access = call.to_pod(&object)?;
     let output = source.output(&key, &container, &query, follows).await;
-    if let Some(output) = output.map_err(Failure::BadRequest)? {
-        return Ok(counted(output, access));
-    }
-    if !follows {
-        let expected = query.limit_bytes.unwrap_or(LOG_BYTES).min(LOG_BYTES);
-        let _room = call.flow.reserve(usize::try_from(expected).unwrap_or_default()).await;
-        let read = source.read_bytes(&key, &container, &query).await;
-        return Ok(reply::text(200, read.map_err(Failure::BadRequest)?));
-    }
-    // To recognize new lines, following needs the output before the requested lines too.
-    let tail = query.tail_lines.take();
-    let text = source.read(&key, &container, &query).await.map_err(Failure::BadRequest)?;
-    let first = Bytes::copy_from_slice(last_lines(&text, tail).as_bytes());
-    let clock = api.objects(false).seams().clock.clone();
-    let sent = SentOutput::of(&text);
-    let follow = Follow { source, api: api.clone(), target: key, container, query, clock, sent };
-    let first = iter([first]).filter(|text| std::future::ready(!text.is_empty()));
-    Ok(counted(first.map(Ok).chain(try_unfold(follow, Follow::next)).boxed(), access))
+    Ok(counted(output.map_err(Failure::BadRequest)?, access))
 }
 
 /// A response that counts as a stream until it is sent or dropped.
@@ -135,45 +83,6 @@ fn counted(output: BoxStream<'static, io::Result<Bytes>>, access: PodAccess) -> 
     reply::text_stream(output.inspect(move |_| {
         let _held = &access;
     }))
-}
-
-/// The last lines of a text, or all of it.
-fn last_lines(text: &str, lines: Option<usize>) -> &str {
-    let Some(lines) = lines else { return text };
-    let ends = text.strip_suffix('\n').unwrap_or(text);
-    let Some(before) = lines.checked_sub(1) else { return "" };
-    let begin = ends.rmatch_indices('\n').nth(before).map_or(0, |(at, _)| at + 1);
-    &text[begin..]
-}
-
-/// How much of an output was sent: its length, and its last bytes.
-///
-/// The output can lose its beginning when it becomes long, and starts again with a restarted container, so
-/// the length alone is not enough.
-struct SentOutput {
-    length: usize,
-    end: String,
-}
-
-impl SentOutput {
-    /// How many of the last bytes are kept to find the position again.
-    const END_BYTES: usize = 4096;
-
-    fn of(text: &str) -> Self {
-        let begin = text.ceil_char_boundary(text.len().saturating_sub(Self::END_BYTES));
-        Self { length: text.len(), end: text[begin..].to_owned() }
-    }
-
-    /// The part of the output that was not sent yet.
-    fn new_in<'t>(&self, text: &'t str) -> &'t str {
-        let same = text.get(..self.length).is_some_and(|sent| sent.ends_with(&self.end));
-        let until = if same {
-            Some(self.length)
-        } else {
-            text.rfind(&self.end).map(|at| at + self.end.len())
-        };
-        &text[until.unwrap_or(0)..]
-    }
 }
 
 /// The container to read: the requested one, or the only one.
@@ -240,88 +149,10 @@ fn moment(text: &str) -> Result<i64, Failure> {
     Ok(seconds.saturating_mul(1000))
 }
 
-/// A log that is followed until its pod is deleted or has ended.
-struct Follow {
-    source: Arc<dyn PodLogs>,
-    api: Served,
-    target: ObjectKey,
-    container: String,
-    query: LogQuery,
-    clock: SharedClock,
-    sent: SentOutput,
-}
-
-impl Follow {
-    async fn next(mut self) -> io::Result<Option<(Bytes, Self)>> {
-        loop {
-            let over = !self.runs().await?;
-            let text = match self.source.read(&self.target, &self.container, &self.query).await {
-                Ok(text) => text,
-                // The output is deleted with its pod.
-                Err(_) if self.pod().await?.is_none_or(|pod| pod.metadata.is_deleting()) => {
-                    return Ok(None);
-                }
-                Err(reason) => return Err(io::Error::other(reason)),
-            };
-            let more = Bytes::copy_from_slice(self.sent.new_in(&text).as_bytes());
-            if !more.is_empty() {
-                self.sent = SentOutput::of(&text);
-                return Ok(Some((more, self)));
-            }
-            if over {
-                return Ok(None);
-            }
-            self.clock.sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    async fn pod(&self) -> io::Result<Option<Object>> {
-        match self.api.objects(false).get(&GroupKind::new("", "Pod"), &self.target).await {
-            Err(error) if error.is_not_found() => Ok(None),
-            found => found.map(Some).map_err(io::Error::other),
-        }
-    }
-
-    async fn runs(&self) -> io::Result<bool> {
-        let Some(pod) = self.pod().await? else { return Ok(false) };
-        Ok(!view::status(&pod).has_ended())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use serde_json::json;
-
-    #[test]
-    fn a_followed_log_has_no_duplicates_or_gaps() {
-        let sent = SentOutput::of("one\ntwo\n");
-        assert_eq!(sent.new_in("one\ntwo\n"), "");
-        assert_eq!(sent.new_in("one\ntwo\nthree\n"), "three\n");
-        let long: String = (0..2000).map(|line| format!("line {line}\n")).collect();
-        let (cut, more) = (&long[10_000..], "line 2000\n");
-        assert_eq!(
-            SentOutput::of(&long).new_in(&format!("{cut}{more}")),
-            more,
-            "the beginning is gone"
-        );
-        assert_eq!(SentOutput::of(&long).new_in("anew\n"), "anew\n", "another run");
-        assert_eq!(SentOutput::of("").new_in("first\n"), "first\n");
-    }
-
-    #[test]
-    fn lines_are_counted_from_the_end() {
-        let text = "one\ntwo\nthree\n";
-        for (lines, want) in [
-            (Some(0), ""),
-            (Some(1), "three\n"),
-            (Some(2), "two\nthree\n"),
-            (Some(9), text),
-            (None, text),
-        ] {
-            assert_eq!(last_lines(text, lines), want, "{lines:?}");
-        }
-    }
 
     #[test]
     fn a_log_begins_at_a_time_in_any_zone() {

@@ -13,14 +13,6 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// With what a followed log ends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Until {
-    RunEnds,
-    /// The log continues across restarts of the container.
-    PodEnds,
-}
-
 /// Follows a container's output from the position that the options specify. If reading fails, the
 /// last item is the error.
 pub(crate) fn follow(
@@ -29,12 +21,11 @@ pub(crate) fn follow(
     pod: &ObjectKey,
     container: &str,
     options: LogOptions,
-    until: Until,
 ) -> Result<BoxStream<'static, io::Result<Bytes>>, Error> {
     let task = run(&node, &pods, pod, Some(container), options.previous)?;
     let clock = node.seams.clock.clone();
     let attempt = task.attempt;
-    let runs = ContainerRuns { node, pods, pod: pod.clone(), task, until };
+    let runs = ContainerRuns { node, pods, pod: pod.clone(), task };
     Ok(logs::follow(Box::new(runs), attempt, &options, clock))
 }
 
@@ -42,9 +33,8 @@ struct ContainerRuns {
     node: Arc<NodeContext>,
     pods: Arc<PodManager>,
     pod: ObjectKey,
-    /// The first run that is read.
+    /// The run that is read.
     task: TaskId,
-    until: Until,
 }
 
 impl Runs for ContainerRuns {
@@ -52,10 +42,7 @@ impl Runs for ContainerRuns {
         let (_, runs) = self.pods.runs(&self.pod).filter(|(uid, _)| *uid == self.task.pod)?;
         let latest = *runs.attempts.get(&self.task.name)?;
         let has_restarted = latest > attempt;
-        let goes_on = match self.until {
-            Until::RunEnds => !runs.over && !has_restarted && !runs.ended.contains(&self.task.name),
-            Until::PodEnds => !runs.over || has_restarted,
-        };
+        let goes_on = !runs.over && !has_restarted && !runs.ended.contains(&self.task.name);
         goes_on.then_some(latest)
     }
 

@@ -6,7 +6,7 @@
 
 mod follow;
 
-pub(crate) use follow::{Until, follow};
+pub(crate) use follow::follow;
 #[doc(inline)]
 pub use quorate_supervisor::logs::LogOptions;
 pub(crate) use quorate_supervisor::logs::select;
