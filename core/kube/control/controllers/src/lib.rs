@@ -73,7 +73,6 @@ pub use priority::Priorities;
 pub use quota::Quotas;
 pub use restore::mark_restored;
 pub use runtimeclass::{expect_node, expect_oci_node};
-pub use serviceaccount::PodAccounts;
 pub use volume::{DefaultStorageClass, PersistentVolumeClaimResize, StorageObjectInUseProtection};
 
 use quorate_reconcile::Reconciler;

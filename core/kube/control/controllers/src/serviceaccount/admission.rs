@@ -20,37 +20,8 @@ const MOUNT_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// The most bytes of a service account's `imagePullSecrets`, which each of its pods gets a copy of.
 const MAX_PULL_SECRETS_BYTES: usize = 32 << 10;
 
-/// Sets the service account of new pods that name none to `default`, and rejects pods whose account
-/// does not exist. It depends on the controllers, which create the account `default`.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct PodAccounts;
-
-#[async_impl]
-impl Admission for PodAccounts {
-    fn name(&self) -> &'static str {
-        "ServiceAccount"
-    }
-
-    fn admission_rules(&self) -> Option<Vec<AdmissionRule<'static>>> {
-        Some(vec![AdmissionRule::Create("Pod")])
-    }
-
-    async fn admit(
-        &self,
-        objects: &Objects,
-        operation: Operation,
-        object: &mut Object,
-        _: Option<&Object>,
-    ) -> Result<Claims, Error> {
-        if needs_account(operation, object) {
-            assign(objects, object, false).await?;
-        }
-        Ok(Claims::default())
-    }
-}
-
-/// The built-in plugin. It accepts the account `default` before that exists, because a new namespace gets it a moment
-/// after it was created.
+/// Sets the service account of new pods that name none to `default`, and rejects pods whose account does not exist. The
+/// account `default` is accepted before it exists, because a new namespace gets that account a moment after its creation.
 #[derive(Debug)]
 pub(crate) struct ServiceAccountAdmission;
 
@@ -74,7 +45,7 @@ impl Admission for ServiceAccountAdmission {
         if !needs_account(operation, pod) {
             return Ok(Claims::default());
         }
-        let account = assign(objects, pod, true).await?;
+        let account = assign(objects, pod).await?;
         let of_account = |field| Option::as_ref(&account)?.body.get(field);
         if let Some(secrets) = of_account("imagePullSecrets").filter(|secrets| !is_empty(secrets))
             && pod.pointer("/spec/imagePullSecrets").is_none_or(is_empty)
@@ -107,14 +78,10 @@ fn needs_account(operation: Operation, object: &Object) -> bool {
 }
 
 /// Names the account of a pod in both of its fields, and returns it.
-async fn assign(
-    objects: &Objects,
-    pod: &mut Object,
-    assumes_default: bool,
-) -> Result<Arc<Option<Object>>, Error> {
+async fn assign(objects: &Objects, pod: &mut Object) -> Result<Arc<Option<Object>>, Error> {
     let (kind, name) = (ServiceAccount::group_kind(), account(pod).to_owned());
     let key = ObjectKey::namespaced(pod.metadata.namespace.as_deref().unwrap_or_default(), &name);
-    let optional = (assumes_default && name == NAME) || objects.registry().kind(&kind).is_none();
+    let optional = name == NAME || objects.registry().kind(&kind).is_none();
     let account = local_read::get(objects, &kind, &key, optional).await?;
     if account.is_none() && !optional {
         let reason =

@@ -5,7 +5,6 @@
 
 mod admission;
 
-pub use admission::PodAccounts;
 pub(crate) use admission::ServiceAccountAdmission;
 
 use crate::objects::namespaces;

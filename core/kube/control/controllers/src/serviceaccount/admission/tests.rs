@@ -19,9 +19,6 @@ async fn publish_api(world: &World) {
 #[tokio::test]
 async fn a_pod_gets_an_account_that_exists() {
     let world = world().await;
-    let strict = world.objects.clone().with_admission(Arc::new(PodAccounts));
-    let refused = strict.create(pod("early", "web")).await.unwrap_err();
-    assert!(refused.to_string().contains("serviceaccount \"default\" not found"), "{refused}");
     let early = world.create(pod("early", "web")).await;
     assert_eq!(early.body["spec"]["serviceAccountName"], NAME);
 
