@@ -95,7 +95,7 @@ impl Handle {
         }
         let agent = agent?;
         let log = if follow {
-            agent.follow_logs(pod, container, options.clone())
+            agent.follow_run_logs(pod, container, options.clone())
         } else {
             agent.stream_logs(pod, container, options.clone()).await
         };

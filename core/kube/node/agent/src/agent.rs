@@ -167,7 +167,7 @@ impl Agent {
     ///
     /// # Errors
     /// [`Error::NoPod`] or [`Error::NoRun`].
-    pub fn follow_logs(
+    pub fn follow_run_logs(
         &self,
         pod: &ObjectKey,
         container: &str,

@@ -55,7 +55,7 @@ async fn output_that_cannot_be_read_to_its_end_ends_with_an_error() {
 
     let options = LogOptions::default;
     let mut pieces = agent.stream_logs(&key("web"), "main", options()).await.unwrap();
-    let mut followed = agent.follow_logs(&key("web"), "main", options()).unwrap();
+    let mut followed = agent.follow_run_logs(&key("web"), "main", options()).unwrap();
     for pieces in [&mut pieces, &mut followed] {
         assert_eq!(pieces.try_next().await.unwrap().unwrap(), "first\n");
         assert!(pieces.try_next().await.is_err());
@@ -74,7 +74,7 @@ async fn a_followed_log_ends_with_its_run() {
     };
     let [early, late] = [(); 2].map(|()| {
         agent
-            .follow_logs(&key("web"), "main", LogOptions::default())
+            .follow_run_logs(&key("web"), "main", LogOptions::default())
             .unwrap()
             .try_collect::<Vec<_>>()
     });

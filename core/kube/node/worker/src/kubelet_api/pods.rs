@@ -118,7 +118,7 @@ impl PodLogs for Pods {
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, String> {
         let options = log_options(query);
         let output = match self.node_of(pod).await? {
-            Node::Local(agent) if follow => agent.follow_logs(pod, container, options),
+            Node::Local(agent) if follow => agent.follow_run_logs(pod, container, options),
             Node::Local(agent) => agent.stream_logs(pod, container, options).await,
             Node::Remote(node) => {
                 let output = node.stream_logs(pod, container, &options, follow).await;

@@ -330,7 +330,7 @@ impl Handler {
                 pass_on(agent.stream_logs(&pod, &container, options).await?, upgrade).boxed()
             }
             PodRequest::Follow(pod, container, options) => {
-                pass_on(agent.follow_logs(&pod, &container, options)?, upgrade).boxed()
+                pass_on(agent.follow_run_logs(&pod, &container, options)?, upgrade).boxed()
             }
             PodRequest::Connect(pod, port) => {
                 let mut port = agent.connect(&pod, port).await?;
