@@ -34,8 +34,11 @@ pub(crate) async fn prepare(
             "is not present on this engine, and the pull policy is Never; load it",
         ));
     }
-    let ImageName { registry, repository, .. } = ImageName::split(image);
-    let logins = how.logins.iter().filter(|login| login.is_for_repository(registry, &repository));
+    // A login may name the whole image, with its tag or digest.
+    let ImageName { registry, repository: mut path, tag, digest } = ImageName::split(image);
+    path.extend(tag.map(|tag| format!(":{tag}")));
+    path.extend(digest.map(|digest| format!("@{digest}")));
+    let logins = how.logins.iter().filter(|login| login.is_for_repository(registry, &path));
     // Like a kubelet, try all logins: each may have access to other images of the registry. If they
     // have expired, the image may still be public.
     let logins: Vec<Option<&Login>> = logins.map(Some).chain([None]).collect();

@@ -37,6 +37,7 @@
 //! | `options`, `shared` | hold the settings, and what this machine allows |
 //! | `prepare` | turns a task's configuration into what the shim runs |
 //! | `client` | starts and calls shims, and acts in place of dead ones |
+//! | `stored` | migrates the records of earlier releases |
 //! | `executor` | forwards each call of the agent to its pod |
 //! | `bin`, `testing` | provide the shim as a program, and find that for tests of other crates |
 //!

@@ -6,6 +6,7 @@
 
 mod health;
 mod stages;
+mod stored;
 mod sweep;
 mod watching;
 
@@ -25,7 +26,7 @@ use crate::published::Published;
 use crate::read::Keyspace;
 use crate::replay::ReplayGuard;
 use crate::space::Space;
-use crate::version::check_version_limit;
+use crate::version::refused_version_limit;
 use crate::watch::Ring;
 use crate::{Alarm, Applied, Error, Options, StoredLease, db, page, read};
 use bytes::Bytes;
@@ -54,7 +55,7 @@ pub struct Mvcc {
     writer: Mutex<()>,
     now: RwLock<Arc<Published>>,
     durable: Mutex<Option<LogIndex>>,
-    pub(crate) replay: ReplayGuard,
+    replay: ReplayGuard,
     ring: Arc<Ring>,
     leases: LeaseFeed,
     auth: SharedAuth,
@@ -74,7 +75,9 @@ impl Mvcc {
     /// The database failed, or the state belongs to another cluster or has another format, or
     /// [`Error::VersionLimit`].
     pub fn open(db: Arc<dyn StateDb>, options: Options) -> Result<Arc<Self>, Error> {
-        check_version_limit()?;
+        if let Some(value) = refused_version_limit() {
+            return Err(Error::VersionLimit { value });
+        }
         let view = db.view();
         let (meta, identity) = (Meta::load(&*view)?, identify(&*view, options.cluster)?);
         let auth = auth::load(&*view)?;

@@ -13,7 +13,7 @@ pub use digest_log::DigestLog;
 pub(crate) use recorder::{ComputedEntry, Recorder};
 
 use crate::codec::custom_messages;
-use crate::{Command, Error, Machines, Mvcc};
+use crate::{Command, Error, Machines};
 use bytes::Bytes;
 use quorate_seams::sync::Mutex;
 use quorate_types::LogIndex;
@@ -29,27 +29,29 @@ pub(crate) struct ReplayGuard {
     last_entry: Mutex<Option<LogIndex>>,
 }
 
-impl Mvcc {
-    /// From now on, records what each entry with a [`Command::Custom`] changes, and fails with
-    /// [`Error::Replay`] rather than write another result for it. Call it before the log is replayed.
-    pub fn guard_replay(&self, digests: DigestLog) {
-        *self.replay.digests.lock() = Some(digests);
+impl ReplayGuard {
+    pub(crate) fn record_in(&self, digests: DigestLog) {
+        *self.digests.lock() = Some(digests);
     }
 
-    /// The last entry since the state was opened for which this member has run the application's code.
-    #[must_use]
-    pub fn last_custom_entry(&self) -> Option<LogIndex> {
-        *self.replay.last_entry.lock()
+    pub(crate) fn last_entry(&self) -> Option<LogIndex> {
+        *self.last_entry.lock()
     }
 
-    /// Checks and records the results of entries before they are written.
-    pub(crate) fn admit_computed(&self, entries: &[ComputedEntry]) -> Result<(), Error> {
+    /// Checks and records the results of entries before they are written. `durable` gives the last entry that a
+    /// restart would not replay.
+    pub(crate) fn admit(
+        &self,
+        entries: &[ComputedEntry],
+        machines: &Machines,
+        durable: impl FnOnce() -> Option<LogIndex>,
+    ) -> Result<(), Error> {
         let Some(last) = entries.last() else { return Ok(()) };
-        if let Some(digests) = &mut *self.replay.digests.lock() {
-            entries.iter().try_for_each(|entry| digests.check(entry, self.machines()))?;
-            digests.record(entries, self.durable_index())?;
+        if let Some(digests) = &mut *self.digests.lock() {
+            entries.iter().try_for_each(|entry| digests.check(entry, machines))?;
+            digests.record(entries, durable())?;
         }
-        *self.replay.last_entry.lock() = Some(last.index);
+        *self.last_entry.lock() = Some(last.index);
         Ok(())
     }
 }

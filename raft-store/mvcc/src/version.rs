@@ -19,7 +19,6 @@
 //! Invariants: the cluster version never decreases, and a program that does not support it does not
 //! open the state.
 
-use crate::Error;
 use std::sync::OnceLock;
 
 /// The oldest format of commands, and the format of all replies.
@@ -49,9 +48,9 @@ pub fn supported_version() -> u8 {
     version_limit().as_ref().map_or(OLDEST_VERSION, |version| *version)
 }
 
-/// Fails if the environment asks for a version that this release cannot keep to.
-pub(crate) fn check_version_limit() -> Result<(), Error> {
-    version_limit().clone().map(drop).map_err(|value| Error::VersionLimit { value })
+/// The variable's value, if it asks for a version that this release cannot keep to.
+pub(crate) fn refused_version_limit() -> Option<String> {
+    version_limit().clone().err()
 }
 
 fn version_limit() -> &'static Result<u8, String> {

@@ -37,7 +37,15 @@ const BMP_STRING: u8 = 0x1e;
 #[must_use]
 pub fn subject(certificate: &[u8]) -> Option<Subject> {
     let (subject, _) = subject_and_key(certificate)?;
-    read(subject.content_of(SEQUENCE)?)
+    Subject::of_name(subject)
+}
+
+impl Subject {
+    /// Reads the distinguished name in a certificate or a signing request; `None` if a name is not valid text.
+    #[must_use]
+    pub fn of_name(name: Element<'_>) -> Option<Self> {
+        read(name.content_of(SEQUENCE)?)
+    }
 }
 
 /// The subject of a certificate, and its `SubjectPublicKeyInfo` (RFC 5280, section 4.1).

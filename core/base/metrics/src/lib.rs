@@ -20,6 +20,7 @@
 //!
 //! - `terminal`: `draw_progress`, which shows progress on a terminal.
 
+#[cfg(not(target_family = "wasm"))]
 pub mod guard;
 mod histogram;
 mod page;

@@ -22,7 +22,7 @@ const CALLS: [&str; 10] = [
 const EXEMPT: &[(&str, &str)] = &[
     ("core/base/seams", "implements the one way"),
     ("raft-store/log", "orders its own syncs, on a disk that is simulated"),
-    ("raft-store/mvcc/src/digest_log.rs", "appends to a log, on a disk that is simulated"),
+    ("raft-store/mvcc/src/replay/digest_log.rs", "appends to a log, on a disk that is simulated"),
     ("raft-store/member/src/measured/disk.rs", "measures syncs"),
     ("core/quorate/src/doctor/disk.rs", "measures syncs"),
     ("raft-store/raft/src/snapshot/writer.rs", "moves parts between scratch directories"),

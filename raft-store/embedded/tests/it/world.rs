@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tempfile::TempDir;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 pub(crate) const LINEAGE: Lineage = Lineage::new(ClusterId(7), 1);
 /// The host of the instance under test, which is also the last one.
@@ -51,7 +51,8 @@ pub(crate) fn simulate(seed: u64, test: impl AsyncFnOnce(&Arc<Cluster>)) -> u64 
         scratch: tempfile::tempdir().unwrap(),
         services: (1..=OWN).map(|host| (host, Services::default())).collect(),
         members: Mutex::default(),
-        cuts: watch::Sender::default(),
+        cuts: Mutex::default(),
+        healed: Notify::new(),
         messages: AtomicUsize::new(0),
         calls: Calls::default(),
         heartbeats: AtomicUsize::new(0),
@@ -85,7 +86,9 @@ pub(crate) struct Cluster {
     services: BTreeMap<u64, Services>,
     members: Mutex<BTreeMap<u64, (MemberStore, Registration)>>,
     /// The directions in which messages are held back.
-    cuts: watch::Sender<BTreeSet<(u64, u64)>>,
+    cuts: Mutex<BTreeSet<(u64, u64)>>,
+    /// Wakes the held messages in a fixed order. A watch channel would wake them in random order.
+    healed: Notify,
     /// How many messages [`OWN`] has sent and received.
     pub(crate) messages: AtomicUsize,
     pub(crate) calls: Calls,
@@ -155,7 +158,7 @@ impl Cluster {
     }
 
     pub(crate) fn cut(&self, from: u64, to: u64) {
-        self.cuts.send_if_modified(|cuts| cuts.insert((from, to)));
+        self.cuts.lock().insert((from, to));
     }
 
     pub(crate) fn isolate(&self, host: u64) {
@@ -166,7 +169,8 @@ impl Cluster {
     }
 
     pub(crate) fn heal(&self) {
-        self.cuts.send_modify(BTreeSet::clear);
+        self.cuts.lock().clear();
+        self.healed.notify_waiters();
     }
 
     pub(crate) async fn sleep(&self, seconds: u64) {
@@ -180,7 +184,9 @@ impl Cluster {
     async fn carry<T>(self: Arc<Self>, from: u64, to: u64, message: T) -> T {
         self.messages.fetch_add(usize::from(from == OWN || to == OWN), Ordering::Relaxed);
         self.seams.clock.sleep(Duration::from_millis(1)).await;
-        self.cuts.subscribe().wait_for(|cuts| !cuts.contains(&(from, to))).await.unwrap();
+        while self.cuts.lock().contains(&(from, to)) {
+            self.healed.notified().await;
+        }
         message
     }
 

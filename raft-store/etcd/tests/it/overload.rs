@@ -5,6 +5,7 @@ use crate::support::{TestServer, put};
 use bytes::Bytes;
 use quorate_etcd::ServerOptions;
 use quorate_member::{Machine, MachineEffects, MachineError, MachineView, MemberStore};
+use quorate_mvcc::Command;
 use quorate_seams::{SystemClock, spawn, spawn_detached};
 use quorate_test_support::eventually;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use tonic::Code;
 
 const COST: Duration = Duration::from_millis(5);
 
-/// Its commands are applied in the log, so they share the queue and the thread of etcd's writes.
+/// Its commands are logged as release 0.5 logs them, so they share the queue and the thread of etcd's writes.
 #[derive(Debug)]
 struct Slow;
 
@@ -32,10 +33,13 @@ impl Machine for Slow {
 /// Sends four times what the member can apply.
 async fn flood(member: MemberStore) {
     let clock = SystemClock::shared();
+    let command = Command::Custom { machine: "slow".to_owned(), body: Bytes::new() };
+    let command = command.encode().unwrap();
     loop {
         for _ in 0..8 {
             let member = member.clone();
-            drop(spawn_detached(async move { member.execute("slow", "").await }));
+            let command = command.clone();
+            drop(spawn_detached(async move { member.consensus().propose(command).await }));
         }
         clock.sleep(2 * COST).await;
     }

@@ -1,20 +1,28 @@
 //! Runs the commands of raw machines as the next log entry would, without writing anything.
 
 use super::{Machine, Position};
-use crate::published::Published;
-use crate::{Command, Error, LeaderCommand, Mvcc};
+use crate::db::meta::Meta;
+use crate::read::Keyspace;
+use crate::{Command, Error, LeaderCommand, Machines};
 use bytes::Bytes;
+use quorate_auth::AuthState;
 use quorate_store::Error as Refusal;
 use quorate_types::{LogIndex, Term};
+use std::sync::Arc;
 
 /// A state with the changes of the commands that have run on it.
 pub(crate) struct Speculation<'a>(Machine<'a>);
 
 impl<'a> Speculation<'a> {
-    /// For an entry at this position, which follows what `now` has applied.
-    pub(crate) fn new(state: &'a Mvcc, now: &'a Published, index: LogIndex, term: Term) -> Self {
-        let machine =
-            Machine::new(now.keyspace(), now.meta.clone(), state.auth(), state.machines());
+    /// For an entry at this position, which follows what the keyspace has applied.
+    pub(crate) fn new(
+        keyspace: Keyspace<'a>,
+        meta: Meta,
+        auth: Arc<AuthState>,
+        machines: &'a Machines,
+        (index, term): (LogIndex, Term),
+    ) -> Self {
+        let machine = Machine::new(keyspace, meta, auth, machines);
         Self(Machine { entry: Position { index, term }, ..machine })
     }
 

@@ -7,13 +7,10 @@
 
 use super::meta::{FORMAT, IndexRecord, Meta, UNVERSIONED_LAYOUT, stored_version};
 use super::{Batch, Family, View};
+use crate::Error;
 use crate::version::INITIAL;
-use crate::{Error, Mvcc};
 
-const OBSOLETE_FAMILIES: [Family; 2] = [Family::Cur, Family::Idx];
-
-/// Bytes that the files of a family without keys may take.
-const EMPTY_FAMILY_BYTES: u64 = 16 * 1024;
+pub(crate) const OBSOLETE_FAMILIES: [Family; 2] = [Family::Cur, Family::Idx];
 
 /// The batch that migrates a state, from which `meta` and `key_index` were loaded; `None` if the
 /// state has the present layout.
@@ -30,16 +27,4 @@ pub(crate) fn batch(
     let mut batch = meta.to_batch(key_index);
     OBSOLETE_FAMILIES.into_iter().for_each(|family| batch.clear(family));
     Ok(Some(batch))
-}
-
-impl Mvcc {
-    /// Whether files still hold the copies of values that a state from before cluster version 5 has
-    /// had. [`Mvcc::defragment`] removes these files.
-    ///
-    /// # Errors
-    /// The database failed.
-    pub fn has_obsolete_files(&self) -> Result<bool, Error> {
-        let [cur, idx] = OBSOLETE_FAMILIES.map(|family| self.db().family_size(family));
-        Ok(cur?.max(idx?) > EMPTY_FAMILY_BYTES)
-    }
 }

@@ -43,7 +43,13 @@ impl Mvcc {
         commands: &mut dyn Iterator<Item = &[u8]>,
     ) -> Result<EvaluatedBatch, CodecError> {
         let now = self.now();
-        let mut speculation = Speculation::new(self, &now, index, term);
+        let mut speculation = Speculation::new(
+            now.keyspace(),
+            now.meta.clone(),
+            self.auth(),
+            self.machines(),
+            (index, term),
+        );
         let (mut txns, mut answers) = (Vec::new(), Vec::new());
         let (mut bytes, mut has_failed) = (0, false);
         while bytes < BATCH_BYTES

@@ -179,7 +179,7 @@ impl Mvcc {
         let _writer = self.writer.lock();
         let now = self.now();
         invariants::check_order(ahead.after, &now.meta)?;
-        self.admit_computed(&computed)?;
+        self.replay.admit(&computed, self.machines(), || self.durable_index())?;
         self.auth.publish(auth);
         self.db.write(&ahead.batch)?;
         let view = Arc::new(now.view.after(&ahead.batch, self.db.view()));

@@ -2,8 +2,8 @@
 //! would help.
 
 use crate::cluster::ClusterState;
-use crate::entry::PodEntry;
 use crate::framework::POINT;
+use crate::model::entry::PodEntry;
 use crate::planner::{Group, Planner, preempt};
 use crate::set_aside::SetAside;
 use crate::{PodInfo, SchedulerProfile};

@@ -10,7 +10,7 @@
 //! | part | job |
 //! |---|---|
 //! | `error`, `amounts`, `signature` | errors, sums of resources, and the hashes that tell which pods are interchangeable |
-//! | `model`, `demand`, `entry` | read pods and nodes, and describe refusals |
+//! | `model` | reads pods and nodes, and describes refusals |
 //! | `progress`, `set_aside` | leave out an object at which the scheduler blocks or panics |
 //! | `volumes`, `cluster` | keep claims, nodes and pods up to date, with their indexes |
 //! | `plugins` | filter and score one node for one pod |
@@ -27,9 +27,7 @@
 mod amounts;
 mod built_in;
 mod cluster;
-mod demand;
 mod driver;
-mod entry;
 mod error;
 mod explain;
 mod framework;

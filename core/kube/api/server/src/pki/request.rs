@@ -3,10 +3,10 @@
 use super::PkiError;
 use super::authority::{Authority, of_client};
 use crate::BoxError;
-use quorate_auth::certificate::{Subject, subject};
+use quorate_auth::certificate::Subject;
 use quorate_seams::WallTime;
 use quorate_tls::Unsupported;
-use quorate_tls::x509::{Element, SEQUENCE, encode};
+use quorate_tls::x509::Element;
 use rcgen::{CertificateParams, CertificateSigningRequestParams};
 use rustls::pki_types::CertificateSigningRequestDer;
 use rustls::pki_types::pem::PemObject;
@@ -41,9 +41,7 @@ impl CertificateRequest {
     fn decode(der: &[u8]) -> Option<Self> {
         let fields = Element::first(Element::first(der)?.content)?.children()?;
         let [_version, name, key, ..] = fields[..] else { return None };
-        // The reader of certificates skips four fields before the subject.
-        let skipped = encode(SEQUENCE, &[]).repeat(4);
-        let names = subject(&encode(SEQUENCE, &[&encode(SEQUENCE, &[&skipped, name.whole])]))?;
+        let names = Subject::of_name(name)?;
         Some(Self { subject: name.whole.to_vec(), public_key: key.whole.to_vec(), names })
     }
 
@@ -69,6 +67,7 @@ impl Authority {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_auth::certificate::subject;
     use rcgen::{DnType, DnValue, KeyPair};
 
     #[test]

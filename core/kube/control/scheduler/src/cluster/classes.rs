@@ -3,7 +3,7 @@
 use super::node_counts::NodeCounts;
 use super::node_ids::NodeId;
 use super::query::{PodQuery, labels, namespace};
-use crate::entry::PodEntry;
+use crate::model::entry::PodEntry;
 use crate::signature::Signature;
 use quorate_resources::derived::LabelIndex;
 use std::collections::BTreeMap;

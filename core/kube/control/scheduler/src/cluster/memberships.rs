@@ -3,7 +3,7 @@
 use super::Domains;
 use super::node_ids::NodeId;
 use super::replicas::Replicas;
-use crate::entry::PodEntry;
+use crate::model::entry::PodEntry;
 use crate::signature::Signature;
 use quorate_types::Uid;
 use std::collections::{BTreeMap, HashMap};

@@ -29,8 +29,8 @@ pub(crate) use replicas::Replicas;
 pub(crate) use sections::{Section, Sections};
 
 use crate::NodeInfo;
-use crate::entry::PodEntry;
 use crate::model::NamespaceLabels;
+use crate::model::entry::PodEntry;
 use crate::signature::Signature;
 use crate::volumes::Volumes;
 use memberships::Memberships;

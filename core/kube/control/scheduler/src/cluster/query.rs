@@ -1,7 +1,7 @@
 //! Which pods a rule of affinity or spreading is about.
 
-use crate::entry::PodEntry;
 use crate::model::NamespaceLabels;
+use crate::model::entry::PodEntry;
 use crate::placement::{PodTerm, SpreadRule};
 use crate::signature::{Signature, Signer};
 use quorate_resources::derived::SelectorIndex;

@@ -1,7 +1,7 @@
 //! Follows the objects in the cache.
 
 use super::{ClusterEvent, ClusterState};
-use crate::entry::PodEntry;
+use crate::model::entry::PodEntry;
 use crate::model::{bound_node, has_ended};
 use crate::set_aside::{SetAside, working_on};
 use crate::{NodeInfo, PodInfo, placement};

@@ -6,8 +6,8 @@
 use super::classes::Classes;
 use super::node_counts::NodeCounts;
 use super::query::{PodQuery, QueryIndex};
-use crate::entry::PodEntry;
 use crate::model::NamespaceLabels;
+use crate::model::entry::PodEntry;
 use crate::signature::{Signature, Signer};
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -4,8 +4,8 @@
 use super::node_counts::NodeCounts;
 use super::node_ids::NodeId;
 use super::query::{PodQuery, QueryIndex};
-use crate::entry::PodEntry;
 use crate::model::NamespaceLabels;
+use crate::model::entry::PodEntry;
 use crate::placement::PodTerm;
 use crate::signature::{Signature, Signer};
 use std::collections::HashMap;

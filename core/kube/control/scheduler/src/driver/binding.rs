@@ -3,8 +3,8 @@
 use super::commit::commit;
 use super::recorder::Timing;
 use super::span;
-use crate::entry::PodEntry;
 use crate::framework::CycleState;
+use crate::model::entry::PodEntry;
 use crate::model::scheduler_name;
 use crate::signature::Signature;
 use crate::{Nomination, PodInfo};

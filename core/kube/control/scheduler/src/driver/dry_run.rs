@@ -4,7 +4,7 @@ use super::attempt::{Attempt, Waiting};
 use super::permits::RejectedPod;
 use super::state::SchedulerState;
 use crate::cluster::ClusterState;
-use crate::entry::PodEntry;
+use crate::model::entry::PodEntry;
 use crate::planner::FitError;
 use crate::{Nomination, SchedulerProfile};
 use quorate_reconcile::Snapshot;

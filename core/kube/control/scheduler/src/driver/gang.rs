@@ -5,7 +5,7 @@
 
 use super::attempt::{Attempt, Waiting};
 use super::state::SchedulerState;
-use crate::entry::PodEntry;
+use crate::model::entry::PodEntry;
 use crate::planner::{FitError, FitErrorKind};
 use crate::{Nomination, Unschedulable};
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,7 +2,7 @@
 
 use super::attempt::Attempt;
 use super::binding::{Batch, Written};
-use crate::entry::PodEntry;
+use crate::model::entry::PodEntry;
 use tracing::field::Empty;
 use tracing::{Span, debug, debug_span};
 

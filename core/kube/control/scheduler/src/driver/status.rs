@@ -2,7 +2,7 @@
 
 use super::binding::Write;
 use crate::PodInfo;
-use crate::entry::PodEntry;
+use crate::model::entry::PodEntry;
 use crate::planner::{FitError, FitErrorKind};
 use quorate_reconcile::{EventRecorder, EventType};
 use quorate_resources::pod::view::{self, PodCondition, edit};

@@ -2,7 +2,7 @@
 
 use super::any_plugin::AnyPlugin;
 use super::{Plugin, PodView, ScoringStrategy};
-use crate::entry::PodEntry;
+use crate::model::entry::PodEntry;
 use crate::placement::node_terms;
 use crate::plugins::NodeCheck;
 use crate::signature::Signer;

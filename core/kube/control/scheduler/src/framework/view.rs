@@ -1,8 +1,8 @@
 //! Pods and nodes as plugins see them.
 
 use crate::cluster::ClusterState;
-use crate::demand::Resources;
-use crate::entry::PodEntry;
+use crate::model::demand::Resources;
+use crate::model::entry::PodEntry;
 use crate::{Amounts, NodeInfo, Nomination};
 use quorate_kinds::{Taint, Toleration};
 use quorate_resources::Object;

@@ -1,6 +1,6 @@
 //! The ports of a node that its pods occupy.
 
-use crate::demand::HostPort;
+use crate::model::demand::HostPort;
 use std::collections::BTreeMap;
 
 /// For each number and protocol, how many pods have the port at each address. An empty address stands for all.

@@ -1,5 +1,7 @@
 //! Pods, nodes and their placement rules, as the scheduler reads them.
 
+pub(crate) mod demand;
+pub(crate) mod entry;
 mod gang;
 mod host_ports;
 mod node;

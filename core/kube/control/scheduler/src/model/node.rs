@@ -1,8 +1,8 @@
 //! A node as the scheduler keeps it.
 
 use super::host_ports::HostPorts;
-use crate::demand::{Resources, add, scalar_resources};
-use crate::entry::PodEntry;
+use crate::model::demand::{Resources, add, scalar_resources};
+use crate::model::entry::PodEntry;
 use crate::{Amounts, PodInfo};
 use quorate_kinds::{Node, Taint};
 use quorate_resources::Typed;

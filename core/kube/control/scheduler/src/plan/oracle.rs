@@ -1,7 +1,7 @@
 //! The rules between pods as Kubernetes defines them, without any index: what tests compare the planner with.
 
-use crate::demand::Demand;
 use crate::model::NamespaceLabels;
+use crate::model::demand::Demand;
 use crate::placement::PodTerm;
 use crate::plugins::NodeCheck::{self, NodeAffinity, NodeSelector, Taints};
 use crate::{NodeInfo, PodInfo};

@@ -2,7 +2,7 @@
 
 use crate::cluster::ClusterState;
 use crate::driver::{DryRun, Placed};
-use crate::entry::PodEntry;
+use crate::model::entry::PodEntry;
 use crate::{NodeInfo, PodInfo, SchedulerProfile};
 use quorate_reconcile::Cache;
 use quorate_resources::Registry;

@@ -3,7 +3,7 @@
 use super::random_tests::{nodes, pods, seeded};
 use super::support::{cluster_of, plan};
 use super::*;
-use crate::entry::PodEntry;
+use crate::model::entry::PodEntry;
 use crate::{BuiltIn, BuiltInState, NodeInfo, NodeView, Plugin, PodView, Refusal, ScoringStrategy};
 use proptest::prelude::*;
 use proptest::sample::subsequence;

@@ -11,8 +11,8 @@ use super::siblings::Siblings;
 use super::{FitError, FitErrorKind, pod_affinity, topology_spread, volume_binding};
 use crate::Unschedulable;
 use crate::cluster::{ClusterState, Domains, Sections};
-use crate::entry::PodEntry;
 use crate::framework::{CycleState, PodView, SchedulerProfile, Weight};
+use crate::model::entry::PodEntry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Filters and scores that depend on one node alone. Pure.
 
-use crate::entry::PodEntry;
 use crate::framework::{POINT, SchedulerProfile};
+use crate::model::entry::PodEntry;
 use crate::plugins::{fit, scores};
 use crate::{NodeInfo, PodInfo, Refusal};
 use quorate_kinds::tolerates;

@@ -22,8 +22,8 @@ pub(crate) use local::Refused;
 pub(crate) use ranking::OwnPoints;
 
 use crate::cluster::ClusterState;
-use crate::entry::PodEntry;
 use crate::framework::{CycleState, PodView, SchedulerProfile};
+use crate::model::entry::PodEntry;
 use crate::{Nomination, Unschedulable};
 use ranking::{FailedAttempt, Rankings};
 use std::collections::{BTreeMap, BTreeSet};

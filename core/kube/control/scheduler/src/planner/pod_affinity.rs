@@ -3,7 +3,7 @@
 use super::anti_affinity::AntiAffinity;
 use super::rule::{Kind, Rule};
 use crate::cluster::{ClusterState, Domains, NodeCounts, PodQuery};
-use crate::entry::PodEntry;
+use crate::model::entry::PodEntry;
 use crate::placement::PodTerm;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,8 +2,8 @@
 
 use crate::PodInfo;
 use crate::cluster::{ClusterState, Replicas};
-use crate::entry::PodEntry;
 use crate::framework::POINT;
+use crate::model::entry::PodEntry;
 use crate::plugins::scores;
 use quorate_types::Uid;
 use std::sync::Arc;

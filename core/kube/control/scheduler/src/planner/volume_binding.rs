@@ -2,7 +2,7 @@
 
 use super::local::Refused;
 use crate::cluster::ClusterState;
-use crate::entry::PodEntry;
+use crate::model::entry::PodEntry;
 use crate::{Refusal, SchedulerProfile};
 
 /// For each node whether the pod's claims can be satisfied there; empty if they are satisfied

@@ -16,8 +16,8 @@ mod unschedulable;
 pub(crate) use order::Order;
 
 use crate::cluster::ClusterEvent;
-use crate::entry::PodEntry;
 use crate::metrics::{Incoming, Lengths, QueueName};
+use crate::model::entry::PodEntry;
 use crate::planner::FitError;
 use crate::signature::Signature;
 use quorate_reconcile::Backoff;

@@ -1,6 +1,6 @@
 //! A pod with all that its scheduling depends on.
 
-use crate::demand::Demand;
+use crate::model::demand::Demand;
 use crate::placement::Placement;
 use crate::signature::{Signature, Signer};
 use crate::{Gang, PodInfo};
