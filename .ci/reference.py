@@ -18,6 +18,8 @@ ROOT = Path(__file__).resolve().parent.parent
 API = Api(Path(sys.argv[1]))
 # Only the users of `quorate` need `Keyring::to_encryption`.
 FOR_THE_API_SERVER = {"Encryption"}
+# In the manual, these are kinds of Kubernetes, and not the hidden types of the same name.
+KINDS = {"Eviction"}
 
 
 def reachable(roots: Iterable[Item], *, with_hidden: bool) -> dict[Item, set[str]]:
@@ -75,7 +77,7 @@ def main() -> None:
     names = set[str]().union(*shown.values())
     if not {"quorate::ClusterBuilder", "ClusterBuilder::start", "store::Store"} <= names:
         sys.exit("reference: rustdoc's JSON is missing, or has a new format")
-    hidden = set[str]().union(*everything.values()) - names
+    hidden = set[str]().union(*everything.values()) - names - KINDS
     if faults := sorted({*in_signatures(shown), *in_manual(hidden)}):
         sys.exit("\n".join(f"reference: {fault}, which is not documented" for fault in faults))
     if faults := sorted(set(unnameable())):

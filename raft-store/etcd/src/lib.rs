@@ -53,7 +53,6 @@
 //! - `programs` (default): The programs `quorate-etcd` and `quorate-etcdutl`. For TLS, build them with `ring` or
 //!   `aws-lc-rs`.
 
-#[doc(hidden)]
 pub mod bolt;
 mod calls;
 mod codec;

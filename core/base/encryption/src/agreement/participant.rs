@@ -55,6 +55,7 @@ struct Reading {
 impl Participant {
     /// Reads and writes nothing before [`Participant::join`]. `presence` is `None` if no other process uses the store.
     #[must_use]
+    #[doc(hidden)]
     pub fn new(
         raw: SharedStore,
         own: Option<Arc<Encryption>>,

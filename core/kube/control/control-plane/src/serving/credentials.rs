@@ -25,7 +25,7 @@ const SECRET_LENGTH: usize = 32;
 /// let generated = ClusterCredentials::generate()?;
 /// let read = ClusterCredentials::from_json(&generated.to_json())?;
 /// assert_eq!(read.join_token(), generated.join_token());
-/// # Ok::<(), crate::serving::Cause>(())
+/// # Ok::<(), quorate_control_plane::serving::Cause>(())
 /// ```
 #[derive(Clone)]
 pub struct ClusterCredentials {
