@@ -42,6 +42,7 @@ pub fn subject(certificate: &[u8]) -> Option<Subject> {
 
 impl Subject {
     /// Reads the distinguished name in a certificate or a signing request; `None` if a name is not valid text.
+    #[doc(hidden)]
     #[must_use]
     pub fn of_name(name: Element<'_>) -> Option<Self> {
         read(name.content_of(SEQUENCE)?)
