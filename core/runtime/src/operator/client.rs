@@ -1,6 +1,6 @@
 //! The caller's side: finds an instance that answers, and turns to others if that cannot carry out a request.
 
-use super::protocol::{END, Greeting, OUTPUT, Refusal, RefusalKind, Request, SERVICE};
+use super::protocol::{END, Greeting, OUTPUT, Refusal, RefusalKind, Request, SERVICE, unknown};
 use crate::maintenance::BackupSource;
 use crate::{ClusterId, Error, Result, Secret};
 use bytes::Bytes;
@@ -127,11 +127,7 @@ impl OperatorClient {
             instances.insert(chosen, address);
         }
         let Some(address) = instances.get(name) else {
-            return Err(super::server::unknown(
-                "live instance",
-                name,
-                &Vec::from_iter(instances.keys()),
-            ));
+            return Err(unknown("live instance", name, &Vec::from_iter(instances.keys())));
         };
         // A request has no time limit, so it goes only to an instance that has just answered.
         let greeting = self.greet_at(address).await?;

@@ -1,7 +1,7 @@
 //! Requests about the items of placements, and drains.
 
-use super::protocol::{ItemName, ItemReport, Refusal};
-use super::server::{Answer, RequestHandler, answer, unknown};
+use super::protocol::{ItemName, ItemReport, Refusal, unknown};
+use super::server::{Answer, RequestHandler, answer};
 use quorate_placement::operator::ItemHandle;
 use quorate_placement::overview::ItemFilter;
 use quorate_placement::{Explanation, Registration};

@@ -1,7 +1,7 @@
 //! Requests about state machines: their versions, their time and their rows.
 
-use super::protocol::{BY_OPERATOR, Refusal, RefusalKind, TableSize};
-use super::server::{Answer, RequestHandler, answer, unknown};
+use super::protocol::{BY_OPERATOR, Refusal, RefusalKind, TableSize, unknown};
+use super::server::{Answer, RequestHandler, answer};
 use quorate_machine::operator::{Edited, Operator, Start};
 use quorate_store::Certainty;
 

@@ -245,3 +245,14 @@ impl From<Refusal> for Error {
         }
     }
 }
+
+/// The refusal of a name that is not among the known ones.
+pub(super) fn unknown(kind: &str, name: &str, known: &[impl AsRef<str>]) -> Refusal {
+    const MAX_NAMES: usize = 20;
+    let mut names: Vec<_> = known.iter().take(MAX_NAMES).map(AsRef::as_ref).collect();
+    if known.len() > MAX_NAMES {
+        names.push("…");
+    }
+    let others = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+    RefusalKind::NotHere.because(format!("there is no {kind} {name:?} (there are: {others})"))
+}

@@ -1,7 +1,7 @@
 //! Requests about the allocations of workloads, and their logs.
 
-use super::protocol::{Allocation, LogRequest, OUTPUT, Refusal, RefusalKind};
-use super::server::{Answer, RequestHandler, answer, end, no_workloads, unknown};
+use super::protocol::{Allocation, LogRequest, OUTPUT, Refusal, RefusalKind, unknown};
+use super::server::{Answer, RequestHandler, answer, end, no_workloads};
 use crate::workloads::{AllocationStatus, LogOptions, Workloads};
 use crate::{Error, Result};
 use bytes::Bytes;
