@@ -86,7 +86,6 @@ mod job;
 mod launch;
 mod limiter;
 mod lookup;
-mod measure;
 mod mounts;
 mod names;
 mod network;

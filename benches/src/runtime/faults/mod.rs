@@ -1,6 +1,5 @@
 //! `faults`: the leader of five processes with the default settings is half broken, while each of them writes.
 
-mod disk;
 mod network;
 pub(crate) mod process;
 mod writers;

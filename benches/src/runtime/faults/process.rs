@@ -1,12 +1,11 @@
 //! One of the five processes. It sends commands at a fixed rate, and prints its role whenever one is acknowledged. A
 //! line on its standard input makes its disk hang.
 
-use super::disk::HangingDisk;
 use crate::Outcome;
 use crate::runtime::harness::{Role, log_if_asked};
 use quorate_runtime::{Instance, State, StateMachine, Table};
-use quorate_seams::{Seams, spawn_detached};
-use std::sync::Arc;
+use quorate_seams::spawn_detached;
+use quorate_test_support::failing_disk::{Condition, FailingDisk};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -33,9 +32,10 @@ impl StateMachine for Notes {
 
 pub(crate) async fn run() -> Outcome<()> {
     log_if_asked();
-    let disk = HangingDisk::default();
-    let seams = Seams { disk: Arc::new(disk.clone()), ..Seams::system() };
-    let input = std::thread::spawn(move || std::io::stdin().lines().for_each(|_| disk.hang()));
+    let disk = FailingDisk::default();
+    let seams = disk.seams();
+    let hang = move || std::io::stdin().lines().for_each(|_| disk.set(Condition::Hung));
+    let input = std::thread::spawn(hang);
     let instance = Instance::from_env()?.seams(seams).machine(Notes).start().await?;
     let notes = instance.machine::<Notes>()?;
     let mut number = 0_u64;

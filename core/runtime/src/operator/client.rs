@@ -1,6 +1,6 @@
 //! The caller's side: finds an instance that answers, and turns to others if that cannot carry out a request.
 
-use super::protocol::{END, Greeting, OUTPUT, Refusal, RefusalKind, Request, SERVICE, unknown};
+use super::protocol::{END, Greeting, OUTPUT, Refusal, RefusalKind, Request, SERVICE};
 use crate::maintenance::BackupSource;
 use crate::{ClusterId, Error, Result, Secret};
 use bytes::Bytes;
@@ -127,7 +127,8 @@ impl OperatorClient {
             instances.insert(chosen, address);
         }
         let Some(address) = instances.get(name) else {
-            return Err(unknown("live instance", name, &Vec::from_iter(instances.keys())));
+            let live = Vec::from_iter(instances.keys());
+            return Err(super::protocol::unknown("live instance", name, &live));
         };
         // A request has no time limit, so it goes only to an instance that has just answered.
         let greeting = self.greet_at(address).await?;

@@ -1,9 +1,7 @@
 //! Makes the system calls of real programs fail, and crashes such programs at their syncs.
 
-mod loop_disk;
-
+use crate::loop_disk::LoopDisk;
 use crate::{Need, installed, require};
-use loop_disk::LoopDisk;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
@@ -51,7 +49,6 @@ pub struct Crash {
     library: PathBuf,
     /// How many syncs succeed.
     sync: usize,
-    /// Before `root`, so that it is unmounted first.
     disk: Option<LoopDisk>,
     root: TempDir,
 }
@@ -59,18 +56,16 @@ pub struct Crash {
 impl Crash {
     fn new(library: &Path, sync: usize, cuts_power: bool) -> Option<Self> {
         let root = TempDir::new().unwrap();
-        let mut crash = Self { library: library.to_owned(), sync, disk: None, root };
-        fs::create_dir(crash.disk()).unwrap();
-        if cuts_power {
-            crash.disk = Some(LoopDisk::new(crash.disk())?);
-        }
-        Some(crash)
+        fs::create_dir(root.path().join("disk")).unwrap();
+        let need = Need::Privilege("root, to mount a loop device");
+        let disk = if cuts_power { Some(LoopDisk::mount_for_all("1G", need)?) } else { None };
+        Some(Self { library: library.to_owned(), sync, disk, root })
     }
 
     /// The directory whose syncs count, and which loses power.
     #[must_use]
     pub fn disk(&self) -> PathBuf {
-        self.root.path().join("disk")
+        self.disk.as_ref().map_or_else(|| self.root.path().join("disk"), LoopDisk::path)
     }
 
     /// A path that the crash does not affect.
@@ -100,7 +95,7 @@ impl Crash {
         let call = fs::read_to_string(self.elsewhere("report")).unwrap_or_default();
         let how = if self.disk.is_some() { "power cut" } else { "killed" };
         println!("{how} at sync {}: {}", self.sync, call.lines().next().unwrap_or("not reached"));
-        if let Some(disk) = &mut self.disk {
+        if let Some(disk) = &self.disk {
             disk.cut_power();
         }
     }

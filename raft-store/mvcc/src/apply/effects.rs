@@ -7,7 +7,7 @@ use crate::leader_machine::{created, modified};
 use crate::{Error, Outcome, Reply};
 use bytes::Bytes;
 use quorate_seams::bug;
-use quorate_store::{Op, PutOp, Txn};
+use quorate_store::{Op, Txn};
 
 impl ReadMessage {
     /// Whether the key is as it was when it was read.
@@ -45,19 +45,11 @@ impl Machine<'_> {
         Ok(outcomes)
     }
 
-    fn write_all(
-        &mut self,
-        mut writes: impl ExactSizeIterator<Item = WriteMessage>,
-    ) -> Result<Outcome, Error> {
+    fn write_all(&mut self, writes: impl Iterator<Item = WriteMessage>) -> Result<Outcome, Error> {
         let op = |WriteMessage { key, value }| match value {
             Some(value) => Op::put(key, value),
             None => Op::delete(key),
         };
-        match writes.next() {
-            Some(WriteMessage { key, value: Some(value) }) if writes.len() == 0 => {
-                self.put_alone(PutOp { key, value, ..PutOp::default() })
-            }
-            first => self.txn(Txn::ops(first.into_iter().chain(writes).map(op))),
-        }
+        self.txn(Txn::ops(writes.map(op)))
     }
 }

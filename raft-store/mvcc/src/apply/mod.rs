@@ -29,7 +29,7 @@ pub(crate) use reading::read_txn;
 pub(crate) use speculation::Speculation;
 
 use crate::auth::AuthEffects;
-use crate::codec::{LonePut, Messages};
+use crate::codec::Messages;
 use crate::db::meta::Meta;
 use crate::db::{Batch, Family};
 use crate::index::Index;
@@ -194,15 +194,8 @@ impl<'a> Machine<'a> {
     }
 
     fn message(&mut self, message: Bytes) -> Result<Outcome, Error> {
-        let command = match LonePut::decode(&message) {
-            // The most frequent case.
-            Some(lone) if !lone.called || !self.auth.is_enabled() => {
-                return self.put_alone(lone.put);
-            }
-            Some(lone) => lone.into(),
-            None => Command::decode_message(message)
-                .map_err(|source| Error::Command { index: self.entry.index, source })?,
-        };
+        let command = Command::decode_message(message)
+            .map_err(|source| Error::Command { index: self.entry.index, source })?;
         self.command(command)
     }
 

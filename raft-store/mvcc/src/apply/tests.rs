@@ -194,41 +194,6 @@ fn a_transaction_reads_the_history_that_others_of_its_entry_have_made() {
 }
 
 #[test]
-fn a_put_alone_is_applied_as_a_transaction() {
-    let put = |key: &'static str, lease, prev_kv| PutOp {
-        key: key.into(),
-        value: "v".into(),
-        lease: LeaseId(lease),
-        prev_kv,
-        ..PutOp::default()
-    };
-    let puts = [
-        put("a", 0, true),
-        put("a", 8, true),
-        put("b", 7, false),
-        put("b", 8, false),
-        put("", 0, false),
-        put("a", 0, false),
-    ];
-    let run = |txn: fn(PutOp) -> Txn| {
-        let mut bench = Bench::new();
-        bench.run(grant(8)).unwrap();
-        let mut outcomes: Vec<_> =
-            puts.iter().map(|put| bench.run(Command::Txn(txn(put.clone())))).collect();
-        let alarm = Alarm { member: MemberId(1), kind: AlarmKind::NoSpace };
-        outcomes.push(bench.run(Command::Alarm { raise: true, alarm }));
-        outcomes.push(bench.run(Command::Txn(txn(puts[0].clone()))));
-        let hash = bench.mvcc.hash_kv(Revision::NONE).unwrap();
-        (outcomes, hash, bench.mvcc.lease_keys(LeaseId(8)).unwrap())
-    };
-    let alone = run(|put| Txn::ops([Op::Put(put)]));
-    // A fence that holds changes nothing except that the general code path is taken.
-    assert_eq!(alone, run(|put| Txn::ops([Op::Put(put)]).fenced(Some(Term(3)))));
-    assert_eq!(alone.0.iter().filter(|outcome| outcome.is_err()).count(), 3);
-    assert_eq!(alone.2, ["b"]);
-}
-
-#[test]
 fn overwriting_a_key_is_the_same_with_and_without_the_cache() {
     let all_after = |reopens: bool| {
         let mut bench = Bench::new();

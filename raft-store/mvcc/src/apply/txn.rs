@@ -54,29 +54,6 @@ impl Machine<'_> {
         Ok(outcome)
     }
 
-    /// As [`Machine::txn`] for a single put, without the intermediate lists.
-    pub(super) fn put_alone(&mut self, put: PutOp) -> Result<Outcome, Error> {
-        if bug("mvcc-applies-by-chance") {
-            return self.txn(Txn::ops([Op::Put(put)]));
-        }
-        if put.key.is_empty() {
-            return Ok(Err(Refusal::EmptyKey));
-        }
-        if self.meta.is_corrupt() {
-            return Ok(super::alarm::corrupt());
-        }
-        if self.meta.is_full() {
-            return Ok(Err(Refusal::NoSpace));
-        }
-        if let Some(refusal) = self.refuse_put(&put)? {
-            return Ok(Err(refusal));
-        }
-        let mut writer = Writer::new(self);
-        let responses = vec![OpResponse::Put { prev_kv: writer.put(put)? }];
-        let revision = writer.finish();
-        Ok(Ok(Reply::Txn(TxnResponse { revision, succeeded: true, responses })))
-    }
-
     /// Runs a transaction whose shape and fences have been checked.
     fn run_checked(&mut self, txn: Txn) -> Result<Outcome, Error> {
         if self.meta.is_corrupt() {

@@ -23,7 +23,6 @@ mod batch;
 mod command;
 mod effects;
 mod failure;
-mod put;
 mod reply;
 #[cfg(test)]
 mod tests;
@@ -33,7 +32,6 @@ mod wire;
 pub use batch::{begin_version, encode_batch};
 pub use effects::LeaderCommand;
 pub(crate) use effects::{EffectsMessage, ReadMessage, WriteMessage};
-pub(crate) use put::LonePut;
 pub(crate) use wire::AlarmMessage;
 
 use crate::version::{FIRST, NEWEST};
@@ -51,10 +49,6 @@ impl Command {
     /// The command contains something that the format cannot represent, or is nested too deeply to
     /// be decoded.
     pub fn encode(&self) -> Result<Bytes, CodecError> {
-        put::encode(self).map_or_else(|| self.encode_any(), Ok)
-    }
-
-    fn encode_any(&self) -> Result<Bytes, CodecError> {
         version::check_depth(self)?;
         Ok(envelope(version::needed(self), &wire::CommandMessage::try_from(self)?))
     }
@@ -76,10 +70,7 @@ impl Command {
 
     /// Decodes one of an entry's [`Messages`].
     pub(crate) fn decode_message(message: Bytes) -> Result<Self, CodecError> {
-        match LonePut::decode(&message) {
-            Some(put) => Ok(put.into()),
-            None => wire::CommandMessage::decode(message)?.try_into(),
-        }
+        wire::CommandMessage::decode(message)?.try_into()
     }
 }
 

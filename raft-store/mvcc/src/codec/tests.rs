@@ -1,6 +1,6 @@
 //! Every value survives encoding and decoding; invalid bytes are errors.
 
-use super::{CodecError, LonePut, batch, decode_outcome, encode_batch, encode_outcome, put, wire};
+use super::{CodecError, batch, decode_outcome, encode_batch, encode_outcome, wire};
 use crate::{Alarm, AlarmKind, Command, Outcome, Reply};
 use bytes::Bytes;
 use proptest::collection::vec;
@@ -290,33 +290,6 @@ proptest! {
         let commands = Command::Batch(commands);
         prop_assert_eq!(&whole, &commands.encode().unwrap());
         prop_assert_eq!(Command::decode(whole).unwrap(), commands);
-    }
-
-    #[test]
-    fn a_put_is_written_and_read_as_any_other_command(
-        put in op().prop_filter("a put", |op| matches!(op, Op::Put(_))),
-        called in any::<bool>(),
-        at in any::<prop::sample::Index>(),
-        with in any::<u8>(),
-    ) {
-        let txn = Box::new(Command::Txn(Txn::ops([put])));
-        let command = match called {
-            true => Command::OnBehalf { caller: Caller::anonymous(), command: txn },
-            false => *txn,
-        };
-        let bytes = command.encode_any().unwrap();
-        if let Some(written) = put::encode(&command) {
-            prop_assert_eq!(&written, &bytes);
-            let read = LonePut::decode(&bytes.slice(1..)).map(Command::from);
-            prop_assert_eq!(read, Some(command));
-        }
-        let mut damaged = bytes.to_vec();
-        damaged[at.index(bytes.len())] = with;
-        let damaged = Bytes::from(damaged).slice(1..);
-        if let Some(read) = LonePut::decode(&damaged) {
-            let any: Command = wire::CommandMessage::decode(damaged).unwrap().try_into().unwrap();
-            prop_assert_eq!(Command::from(read), any);
-        }
     }
 
     #[test]

@@ -2,13 +2,10 @@
 //!
 //! Most pods respond only once they have received everything. So the limit starts again with each part of the body.
 
-use crate::alarm::Alarm;
 use crate::settings::Settings;
 use crate::upload::Upload;
 use quorate_seams::{Clock, Monotonic};
-use std::future::poll_fn;
 use std::pin::pin;
-use std::task::{Poll, ready};
 
 /// The limit for one attempt.
 #[derive(Debug)]
@@ -20,28 +17,21 @@ pub(crate) struct Deadline<'r> {
 
 impl Deadline<'_> {
     /// Waits for a response; `None` if the time is up before.
-    pub(crate) async fn wait<F: Future>(
-        self,
-        alarm: &mut Alarm,
-        clock: &dyn Clock,
-        response: F,
-    ) -> Option<F::Output> {
+    pub(crate) async fn wait<F: Future>(self, clock: &dyn Clock, response: F) -> Option<F::Output> {
         let mut response = pin!(response);
         // The end of the upload may bring the deadline forward, and wakes nobody here.
         let mut check = self.at().min(self.begun + self.settings.read_timeout);
-        poll_fn(|cx| {
-            if let Poll::Ready(response) = response.as_mut().poll(cx) {
-                return Poll::Ready(Some(response));
+        loop {
+            tokio::select! {
+                biased;
+                response = &mut response => return Some(response),
+                () = clock.sleep_until(check) => {}
             }
-            loop {
-                ready!(alarm.poll(cx, clock, check));
-                if self.at() <= check {
-                    return Poll::Ready(None);
-                }
-                check = self.at().min(check + self.settings.read_timeout);
+            if self.at() <= check {
+                return None;
             }
-        })
-        .await
+            check = self.at().min(check + self.settings.read_timeout);
+        }
     }
 
     /// When the time is up, unless more of the body is sent until then.

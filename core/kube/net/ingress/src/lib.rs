@@ -20,7 +20,6 @@
 
 mod addresses;
 mod admission;
-mod alarm;
 mod annotations;
 mod backends;
 mod certificates;

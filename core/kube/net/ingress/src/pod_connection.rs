@@ -3,7 +3,6 @@
 //! It carries one request at a time, also with HTTP/2. Clients that shared one would share the pod's connection
 //! window, its limit of streams and its limit of resets, so one of them could stall or disconnect all others.
 
-use crate::alarm::Alarm;
 use crate::deadline::Deadline;
 use crate::pool::{Sent, Tasks};
 use hyper::body::Incoming;
@@ -31,7 +30,6 @@ pub(crate) struct Protocol {
 pub(crate) struct PodConnection {
     pub(crate) protocol: Protocol,
     sender: Sender<Sent>,
-    alarm: Alarm,
 }
 
 /// Why a request has no response.
@@ -60,7 +58,7 @@ impl PodConnection {
         } else {
             handshake(stream, protocol, tasks).await
         };
-        Ok(Self { protocol, sender: sender.map_err(io::Error::other)?, alarm: Alarm::default() })
+        Ok(Self { protocol, sender: sender.map_err(io::Error::other)? })
     }
 
     pub(crate) fn is_ready(&self) -> bool {
@@ -91,14 +89,9 @@ impl PodConnection {
         clock: &dyn Clock,
         deadline: Deadline<'_>,
     ) -> Result<Response<Incoming>, SendError> {
-        let alarm = &mut self.alarm;
         let response = match &mut self.sender {
-            Sender::Http1(sender) => {
-                deadline.wait(alarm, clock, sender.try_send_request(request)).await
-            }
-            Sender::Http2(sender) => {
-                deadline.wait(alarm, clock, sender.try_send_request(request)).await
-            }
+            Sender::Http1(sender) => deadline.wait(clock, sender.try_send_request(request)).await,
+            Sender::Http2(sender) => deadline.wait(clock, sender.try_send_request(request)).await,
         };
         response.ok_or(SendError::TimedOut)?.map_err(classify)
     }

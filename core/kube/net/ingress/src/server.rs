@@ -4,7 +4,6 @@
 //! client that connects and sends nothing is disconnected after [`HEADER_TIMEOUT`]; a change of routes affects no open
 //! connection.
 
-use crate::alarm::HeadTimer;
 use crate::certificates::self_signed;
 use crate::forward::{Answer, own};
 use crate::headers::ClientInfo;
@@ -155,7 +154,7 @@ impl Server {
             }
         });
         let mut builder = auto::Builder::new(tasks);
-        builder.http1().timer(HeadTimer::new(&clock)).header_read_timeout(HEADER_TIMEOUT);
+        builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
         let limits = Http2Limits::WORKLOAD_SERVER;
         builder
             .http2()

@@ -11,7 +11,6 @@ use hyper::client::conn::http2::{SendRequest, handshake};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use quorate_http::Io;
 use quorate_seams::{ManualClock, SystemClock, Task, spawn, timeout};
-use quorate_test_support::eventually;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 use serde_json::json;
@@ -227,19 +226,17 @@ async fn a_slow_upload_does_not_time_out() {
 
 #[tokio::test]
 async fn an_idle_client_is_disconnected() {
-    let clock = ManualClock::new();
-    let world = World::with(clock.clone(), 100).await;
+    let world = World::start().await;
     let pod = Pod::start("web").await;
     route_all(&world, pod.address).await;
     let mut stream = client::connect(world.http).await;
     stream.write_all(b"GET / HTTP/1.1\r\nhost: a.test\r\n\r\n").await.unwrap();
     assert_ne!(stream.read(&mut [0; 1024]).await.unwrap(), 0);
-    let ended = spawn(async move { stream.read_to_end(&mut Vec::new()).await });
-    eventually("it is disconnected", async || {
-        clock.advance(Duration::from_secs(1));
-        ended.is_finished()
-    })
-    .await;
+    // hyper's timer follows the real time, so this takes the full minute.
+    let mut rest = Vec::new();
+    let clock = SystemClock::shared();
+    let ended = timeout(&*clock, Duration::from_secs(150), stream.read_to_end(&mut rest));
+    assert!(ended.await.is_some(), "the connection is still open");
 }
 
 #[tokio::test]
