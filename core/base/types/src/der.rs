@@ -53,7 +53,8 @@ impl<'a> Element<'a> {
     /// The elements that it consists of.
     #[must_use]
     pub fn children(self) -> Option<Vec<Self>> {
-        let (mut children, mut rest) = (Vec::new(), self.content);
+        let mut children = Vec::new();
+        let mut rest = self.content;
         while !rest.is_empty() {
             let child = Self::first(rest)?;
             rest = &rest[child.whole.len()..];

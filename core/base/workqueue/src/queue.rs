@@ -158,7 +158,8 @@ impl<K: Ord + Clone> WorkQueue<K> {
             Outcome::Failed => state.failures.saturating_add(1),
             Outcome::Done | Outcome::After(_) => 0,
         };
-        let (failures, pause) = (state.failures, state.pause);
+        let failures = state.failures;
+        let pause = state.pause;
         // Keys that were added during the processing enter the lists only now.
         match std::mem::take(&mut state.wait) {
             Wait::Ready => self.add(key.clone()),

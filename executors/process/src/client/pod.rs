@@ -217,7 +217,9 @@ impl Pod {
     /// Sends a request whose response may include a descriptor.
     async fn receive(&self, op: Op) -> Result<(Reply, Attached), CallError> {
         let stream = self.send(op, &[]).await?;
-        let (mut incoming, mut input, mut buffer) = (ReceiveBuffer::default(), None, [0; 4096]);
+        let mut incoming = ReceiveBuffer::default();
+        let mut input = None;
+        let mut buffer = [0; 4096];
         loop {
             let receive = || Ok(scm_rights::receive(&stream, &mut buffer)?);
             let received = stream.async_io(Interest::READABLE, receive).await;

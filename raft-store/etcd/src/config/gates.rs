@@ -54,7 +54,8 @@ fn parse(text: &str) -> Result<BTreeMap<String, bool>, String> {
         let Some((name, on)) = pair.split_once('=') else {
             return Err(format!("missing bool value for {pair}: write {pair}=true"));
         };
-        let (name, on) = (name.trim(), on.trim());
+        let name = name.trim();
+        let on = on.trim();
         if !GATES.iter().any(|(gate, stage, _)| [*gate, *stage].contains(&name)) {
             let known = GATES.map(|(gate, ..)| gate).join(", ");
             return Err(format!("unrecognized feature gate: {name}; there are {known}"));

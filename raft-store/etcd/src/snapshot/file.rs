@@ -199,7 +199,8 @@ fn check(path: &Path) -> Result<(), Error> {
     file.read_exact(&mut expected).map_err(failed)?;
     let found = digest.finish();
     if found.as_ref() != expected {
-        let (found, expected) = (hex::encode(found), hex::encode(expected));
+        let found = hex::encode(found);
+        let expected = hex::encode(expected);
         return Err(Error::Checksum { path: path.to_owned(), found, expected });
     }
     Ok(())

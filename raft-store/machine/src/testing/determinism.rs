@@ -104,7 +104,8 @@ fn compare(
     version: u32,
     commands: &[(u32, Bytes)],
 ) -> Result<(), Divergence> {
-    let (mut old_state, mut new_state) = (empty(old, version), empty(new, version));
+    let mut old_state = empty(old, version);
+    let mut new_state = empty(new, version);
     let known = commands.iter().enumerate().filter(|(_, (since, _))| *since <= version);
     for (index, (_, command)) in known {
         let expected = comparable(step(old, &mut old_state, command));

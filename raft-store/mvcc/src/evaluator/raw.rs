@@ -50,8 +50,10 @@ impl Mvcc {
             self.machines(),
             (index, term),
         );
-        let (mut txns, mut answers) = (Vec::new(), Vec::new());
-        let (mut bytes, mut has_failed) = (0, false);
+        let mut txns = Vec::new();
+        let mut answers = Vec::new();
+        let mut bytes = 0;
+        let mut has_failed = false;
         while bytes < BATCH_BYTES
             && !has_failed
             && let Some(command) = commands.next()

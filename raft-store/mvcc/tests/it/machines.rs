@@ -51,7 +51,8 @@ fn careless(what: &'static str) -> Command {
 
 /// Runs commands as a leader does, and applies their entry to a member without the machine.
 fn on_leader(leader: &Mvcc, follower: &Mvcc, commands: &[Bytes]) -> Vec<Outcome> {
-    let (index, term) = (LogIndex(leader.applied().index.unwrap().0 + 1), Term(1));
+    let index = LogIndex(leader.applied().index.unwrap().0 + 1);
+    let term = Term(1);
     let batch = leader.evaluate_raw((index, term), &mut commands.iter().map(|it| &it[..])).unwrap();
     let entry = ApplyEntry { index, term, kind: EntryKind::Command(batch.entry().clone()) };
     let Some(Ok(Reply::Batch(applied))) = follower.apply(vec![entry]).unwrap().remove(0) else {

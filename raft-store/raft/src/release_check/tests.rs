@@ -69,7 +69,8 @@ fn an_outdated_leader_is_refused_until_it_is_upgraded() {
 #[test]
 fn a_member_does_not_start_among_outdated_voters() {
     simulate(1, async |stage| {
-        let (others, options) = (Others::new(), options_of(3, stage.scratch.path()));
+        let others = Others::new();
+        let options = options_of(3, stage.scratch.path());
         let (member, log) = stage.start(options.clone(), MemoryDb::new(), others.clone()).await;
         stage.follow(MemberId(2), &member).await;
         member.shutdown().await;

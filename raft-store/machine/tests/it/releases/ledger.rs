@@ -82,7 +82,8 @@ pub(crate) async fn describe(member: &Member, revision: Revision) -> String {
     let keys = member.range(RangeRequest::prefix("ledger/").at(revision)).await.unwrap().kvs;
     let mut lines = vec![format!("hash {}", member.hash_kv(revision).await.unwrap().hash)];
     lines.extend(keys.iter().map(|found| {
-        let (key, value) = (found.key.escape_ascii(), found.value.escape_ascii());
+        let key = found.key.escape_ascii();
+        let value = found.value.escape_ascii();
         format!("{key} in revision {}: {value}", found.mod_revision.0)
     }));
     lines.join("\n")

@@ -232,7 +232,8 @@ proptest! {
         objects[0]["spec"]["nodeName"] = "a".into();
         let feeder = cached(objects.into_iter().chain([slice]));
         let (all, nodes) = (feeder.snapshot(), BTreeSet::from(["a".to_owned()]));
-        let (audiences, kind) = (Audiences::read(&all), GroupKind::new("", "Pod"));
+        let audiences = Audiences::read(&all);
+        let kind = GroupKind::new("", "Pod");
         let is_needed = |audience: Audience| audience.is_on(&nodes) || audience.includes(&nodes);
         for pod in all.objects(&kind).filter(|pod| !is_needed(audiences.of(&pod.key()))) {
             feeder.remove(&kind, pod.key());

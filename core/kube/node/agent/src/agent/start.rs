@@ -98,7 +98,8 @@ impl Agent {
         let backends = take(&mut options.network_backends);
         let volume_drivers = take(&mut options.volume_drivers);
         let device_plugins = take(&mut options.device_plugins);
-        let (nodes, node_addresses) = (options.nodes.take(), options.node_addresses.take());
+        let nodes = options.nodes.take();
+        let node_addresses = options.node_addresses.take();
         let policies = options.policies.take().or_else(|| nodes.is_none().then(|| cache.clone()));
 
         let (events, broadcaster) = EventQueue::new();
@@ -145,7 +146,8 @@ impl Agent {
             options.has_assigned_pod_addresses,
             options.taints.clone(),
         ));
-        let (crashes, clock) = (options.dir.join("crashes"), node.seams.clock.clone());
+        let crashes = options.dir.join("crashes");
+        let clock = node.seams.clock.clone();
         let lease = Arc::default();
         let devices = Arc::new(DeviceManager::new(
             node.clone(),
@@ -186,7 +188,8 @@ impl Agent {
 
         let (supervisor, sender) = Supervisor::new(node.clone(), managers.clone(), records);
         let supervisor = spawn(supervisor.run());
-        let (statuses, lease) = (managers.statuses.clone(), managers.lease.clone());
+        let statuses = managers.statuses.clone();
+        let lease = managers.lease.clone();
         let name = options.node_name.clone();
         let status_manager = spawn(statuses.run(name, node.objects.clone(), node.cache.clone()));
         let heartbeat =

@@ -251,7 +251,8 @@ mod tests {
         let store: SharedStore = MemoryStore::new(seams.clock.clone());
         let objects = Objects::new(store.clone(), Arc::new(quorate_kinds::registry()), seams);
         let loopback = ClusterRange::new(20);
-        let (own, users) = (PodNetworks::Always, AddressUsers::Others);
+        let own = PodNetworks::Always;
+        let users = AddressUsers::Others;
         assert_eq!(AgreedRange::read(&store).await.unwrap().get(), None);
         let chosen = CidrOptions::default();
         let after = PodRange::settle_with(&objects, loopback, own, users, &chosen).await.unwrap();

@@ -41,7 +41,8 @@ fn refusal(node: &Object) -> Option<String> {
     let version = node.pointer("/status/nodeInfo/kubeletVersion")?.as_str()?;
     let (_, release) = version.split_once("quorate-")?;
     let mut numbers = release.split('.').map(|number| number.parse::<u32>().ok());
-    let (major, minor) = (numbers.next()??, numbers.next()??);
+    let major = numbers.next()??;
+    let minor = numbers.next()??;
     ((major, minor) < OLDEST)
         .then(|| format!("runs Quorate {release}, which this server does not support: {ADVICE}"))
 }

@@ -36,7 +36,8 @@ async fn with_short_record(cluster: &Cluster, name: &str) -> Client {
 #[tokio::test]
 async fn all_certificates_of_a_node_end_with_it_and_do_not_pass_for_its_successor() {
     let cluster = Cluster::new().await;
-    let (shared, key) = (Client::token(SHARED), new_key());
+    let shared = Client::token(SHARED);
+    let key = new_key();
     let first = cluster.node("a").await;
     let renewed = cluster.certify(&first, "a", &key).await.unwrap();
     cluster.create(pod("web", "a")).await;

@@ -77,7 +77,8 @@ impl Listener {
 impl Ports {
     /// Serves a client with streams until it disconnects.
     pub(super) async fn serve(self, mut connection: Connection) {
-        let (mut halves, mut running) = (UnpairedStreams::default(), FuturesUnordered::new());
+        let mut halves = UnpairedStreams::default();
+        let mut running = FuturesUnordered::new();
         loop {
             tokio::select! {
                 stream = connection.opened.recv() => {

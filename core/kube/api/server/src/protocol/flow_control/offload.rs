@@ -19,7 +19,8 @@ pub(crate) async fn offload<T: Send + 'static>(
     cpu_pool: &CpuPool,
     mut future: BoxFuture<'static, T>,
 ) -> Option<T> {
-    let (woken, runtime) = (Arc::new(WakeState::default()), Handle::try_current().ok());
+    let woken = Arc::new(WakeState::default());
+    let runtime = Handle::try_current().ok();
     loop {
         let (waker, runtime) = (Waker::from(Arc::clone(&woken)), runtime.clone());
         let polled = cpu_pool.run(move || {

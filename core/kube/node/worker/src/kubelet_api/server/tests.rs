@@ -26,7 +26,8 @@ const LIMIT: usize = 8;
 
 /// The certificate of the cluster's authority, and the identity of a server that the authority has signed.
 static CLUSTER: LazyLock<(CertificateDer<'static>, ClientIdentity)> = LazyLock::new(|| {
-    let (authority_key, key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    let authority_key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate().unwrap();
     let mut authority = CertificateParams::default();
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let root = authority.self_signed(&authority_key).unwrap().der().clone();

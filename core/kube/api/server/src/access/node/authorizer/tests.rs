@@ -198,7 +198,8 @@ async fn nodes_of_other_machines_are_seen_where_pods_are_reached_across_them() {
         node.body.insert("spec".to_owned(), json!({ "podCIDR": range }));
         objects.update(node).await.unwrap();
         assert_eq!(may(&nodes, "system:node:a", "list nodes").await, reaches, "{range}");
-        let (node, stream) = ("a", Action::path("get", "/quorate/network/nodes"));
+        let node = "a";
+        let stream = Action::path("get", "/quorate/network/nodes");
         let all = FieldSelector::default();
         assert_eq!(nodes.may(node, &stream, &all).await, Ok(true));
         assert_eq!(nodes.may("gone", &stream, &all).await, Ok(false));

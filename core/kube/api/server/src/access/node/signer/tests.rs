@@ -53,7 +53,9 @@ impl Fixture {
 #[tokio::test]
 async fn a_join_token_gets_a_certificate_for_one_node() {
     let fixture = Fixture::open().await;
-    let (token, key, other) = (fixture.token(NewJoinToken::new()).await, new_key(), new_key());
+    let token = fixture.token(NewJoinToken::new()).await;
+    let key = new_key();
+    let other = new_key();
     let got = fixture.ask(&token, "system:node:a", &key).await.unwrap();
     assert_eq!(got, "system:nodes system:node:a");
     // The response may have been lost.

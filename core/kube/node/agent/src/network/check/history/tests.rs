@@ -15,7 +15,8 @@ fn rank(number: u8, is_isolated: bool) -> NodeRank {
 fn round(peers: &[(u8, bool, Path)]) -> Round {
     let peer = |&(number, is_isolated, path): &(u8, bool, Path)| {
         let (pod, gateway) = ([10, 20, number, 254].into(), [10, 20, number, 1].into());
-        let (rank, machine) = (rank(number, is_isolated), ([192, 168, 7, number], 1).into());
+        let rank = rank(number, is_isolated);
+        let machine = ([192, 168, 7, number], 1).into();
         (Peer { rank, pod, gateway, machine, is_plain: true }, path)
     };
     Round { peers: peers.iter().map(peer).collect(), ..Round::default() }
@@ -23,14 +24,16 @@ fn round(peers: &[(u8, bool, Path)]) -> Round {
 
 /// The report of node 5 after the same round has been repeated for longer than the grace period.
 fn settled(is_isolated: bool, peers: &[(u8, bool, Path)]) -> Report {
-    let (mut history, this) = (History::new(GRACE), rank(5, is_isolated));
+    let mut history = History::new(GRACE);
+    let this = rank(5, is_isolated);
     let reports = [0, 40, 80].map(|time| history.evaluate(round(peers), &this, at(time), true));
     reports[2].clone().unwrap()
 }
 
 #[test]
 fn a_local_failure_counts_in_the_third_round_and_clears_in_the_next() {
-    let (mut history, this) = (History::new(GRACE), rank(1, false));
+    let mut history = History::new(GRACE);
+    let this = rank(1, false);
     let fault = Reason::DnsUnreachable.because("no answer".to_owned());
     let mut evaluate = |fails: bool| {
         let round = Round { local: fails.then(|| fault.clone()), ..Round::default() };
@@ -48,7 +51,8 @@ fn failures_of_others_count_only_after_the_grace_period_with_a_control_plane() {
     };
     let peers = || round(&[(1, false, BlockedBetween)]);
     for round in [&servers as &dyn Fn() -> Round, &peers] {
-        let (mut history, this) = (History::new(GRACE), rank(5, false));
+        let mut history = History::new(GRACE);
+        let this = rank(5, false);
         let rounds = [(0, true), (79, true), (500, false), (510, true), (579, true), (580, true)];
         let results = rounds.map(|(time, is_leased)| {
             history.evaluate(round(), &this, at(time), is_leased).unwrap().fault.is_some()
