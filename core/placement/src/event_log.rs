@@ -27,7 +27,7 @@ impl EventLog {
 
     /// Logs an event, and keeps it.
     pub fn log(&self, clock: &dyn Clock, text: String) {
-        tracing::info!("{text}");
+        tracing::info!("{}", quorate_metrics::printable(&text));
         self.keep(clock, text);
     }
 }

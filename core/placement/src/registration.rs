@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const MAX_NAME_BYTES: usize = 128;
-/// The most bytes in all labels of an instance, with their keys.
+/// The most bytes in all labels of an instance, with their keys and its zone.
 const MAX_LABEL_BYTES: usize = 256 * 1024;
 /// How long the start waits for the instance's record to be written.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -441,11 +441,13 @@ impl Drop for Inner {
     }
 }
 
-fn check_labels(info: &InstanceInfo) -> Result<(), Error> {
-    let bytes: usize = info.labels.iter().map(|(key, value)| key.len() + value.len()).sum();
+/// Fails if the labels of an instance and its zone are too large for its record.
+pub fn check_labels(info: &InstanceInfo) -> Result<(), Error> {
+    let labels: usize = info.labels.iter().map(|(key, value)| key.len() + value.len()).sum();
+    let bytes = labels + info.zone.as_ref().map_or(0, String::len);
     if bytes > MAX_LABEL_BYTES {
         return Err(Error::invalid_input(format!(
-            "the labels would have {bytes} bytes, the limit is {MAX_LABEL_BYTES}"
+            "the labels and the zone would have {bytes} bytes, the limit is {MAX_LABEL_BYTES}"
         )));
     }
     Ok(())

@@ -6,3 +6,4 @@ pub use crate::calls::{
 };
 pub use crate::event_log::EventLog;
 pub use crate::inventory::{Devices, Inventory, Reservation, Shortage};
+pub use crate::registration::check_labels;

@@ -46,6 +46,7 @@
 //! | `s3` | backups to S3, and restores from there |
 //! | `chrono`, `jiff`, `time`, `rust_decimal`, `bigdecimal` | the times or decimals of that crate as [`Sortable`] keys |
 
+mod application_store;
 #[doc(hidden)]
 pub mod assembly;
 mod backend;

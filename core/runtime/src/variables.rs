@@ -18,8 +18,8 @@ pub(crate) fn apply<B>(
         let text = value.to_str().ok_or_else(|| Error::setting(name, "is not UTF-8"))?;
         let text = text.trim();
         if !text.is_empty() {
-            builder =
-                apply(builder, text).map_err(|error| Error::setting(name, error.to_string()))?;
+            let applied = unquoted(text).and_then(|text| apply(builder, text));
+            builder = applied.map_err(|error| Error::setting(name, error.to_string()))?;
             found.push(name);
         }
     }
@@ -27,6 +27,16 @@ pub(crate) fn apply<B>(
         return Err(Error::setting("QUORATE_SECRET", "cannot be set beside QUORATE_SECRET_FILE"));
     }
     Ok((builder, found))
+}
+
+/// Refuses a text in quotes. Removing them would move the data directory of an instance that has run with them.
+pub(crate) fn unquoted(text: &str) -> Result<&str> {
+    if ['"', '\''].into_iter().any(|quote| text.starts_with(quote) && text.ends_with(quote)) {
+        return Err(Error::other(
+            "has quotes around a value, which files for `--env-file` must not have: remove them",
+        ));
+    }
+    Ok(text)
 }
 
 pub(crate) fn list(text: &str) -> impl Iterator<Item = &str> {

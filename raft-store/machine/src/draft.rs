@@ -13,11 +13,12 @@ use crate::tables::Accessed;
 use crate::tables::EqualKeys;
 use crate::time::Timestamp;
 use crate::wire::{Kind, Outcome};
+use quorate_types::limits::{MAX_REQUEST_BYTES, MAX_TXN_OPS};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 
-/// A command is ended by a panic after this many inserts have failed.
-const MAX_FAILED_INSERTS: usize = 1000;
+/// A command is ended by a panic after this many writes have failed.
+const MAX_FAILED_WRITES: usize = 1000;
 
 pub(crate) struct Draft<'a> {
     pub(crate) machine: &'a Registered,
@@ -30,7 +31,10 @@ pub(crate) struct Draft<'a> {
     has_read_time: Cell<bool>,
     catalog: RefCell<Option<Rc<Catalog>>>,
     failure: OnceCell<Outcome>,
-    failed_inserts: Cell<usize>,
+    failed_writes: Cell<usize>,
+    /// The failure for a key that an unfinished unique index could not check. It counts unless `is_mending` is set.
+    unchecked_key: OnceCell<Outcome>,
+    is_mending: Cell<bool>,
 }
 
 impl<'a> Draft<'a> {
@@ -45,7 +49,9 @@ impl<'a> Draft<'a> {
             has_read_time: Cell::new(false),
             catalog: RefCell::new(None),
             failure: OnceCell::new(),
-            failed_inserts: Cell::new(0),
+            failed_writes: Cell::new(0),
+            unchecked_key: OnceCell::new(),
+            is_mending: Cell::new(false),
         }
     }
 
@@ -135,14 +141,39 @@ impl<'a> Draft<'a> {
         result.map_err(|outcome| self.fail(outcome)).ok()
     }
 
-    /// Ends a loop that waits for an insert to take effect, which would hang the leader. The
+    /// Whether the command may write on. If not, it has failed. This bounds the memory of a command at twice the limits; the
+    /// exact limits apply to its final writes, which later deletions may still shrink.
+    pub(crate) fn admit_write(&self) -> bool {
+        if self.overlay.written_keys() <= 2 * MAX_TXN_OPS
+            && self.overlay.written_bytes() <= 2 * MAX_REQUEST_BYTES
+        {
+            return true;
+        }
+        let reason =
+            format!("the command writes more than {MAX_TXN_OPS} keys or {MAX_REQUEST_BYTES} bytes");
+        self.fail(Outcome::new(Kind::InvalidInput, reason));
+        self.count_failed_write();
+        false
+    }
+
+    /// Ends a loop that waits for a write to take effect, which would hang the leader. The
     /// command's outcome is still its first failure.
-    pub(crate) fn count_failed_insert(&self) {
-        self.failed_inserts.update(|count| count + 1);
+    pub(crate) fn count_failed_write(&self) {
+        self.failed_writes.update(|count| count + 1);
         // Where a panic aborts the process, it would do more harm than the loop.
         if cfg!(panic = "unwind") {
-            assert!(self.failed_inserts.get() < MAX_FAILED_INSERTS, "its inserts keep failing");
+            assert!(self.failed_writes.get() < MAX_FAILED_WRITES, "its writes keep failing");
         }
+    }
+
+    /// Fails the command in the end, unless it turns out to [mend](Self::mark_as_mending) rows.
+    pub(crate) fn note_unchecked_key(&self, outcome: Outcome) {
+        self.unchecked_key.get_or_init(|| outcome);
+    }
+
+    /// Lets the command add keys to unfinished unique indexes, because their builds may depend on its writes.
+    pub(crate) fn mark_as_mending(&self) {
+        self.is_mending.set(true);
     }
 
     pub(crate) fn has_failed(&self) -> bool {
@@ -151,6 +182,8 @@ impl<'a> Draft<'a> {
 
     /// The writes, or the first failure.
     pub(crate) fn finish(self) -> Result<Writes, Outcome> {
-        self.failure.into_inner().map_or(Ok(self.overlay.into_writes()), Err)
+        let unchecked_key =
+            if self.is_mending.get() { None } else { self.unchecked_key.into_inner() };
+        self.failure.into_inner().or(unchecked_key).map_or(Ok(self.overlay.into_writes()), Err)
     }
 }

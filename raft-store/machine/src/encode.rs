@@ -41,7 +41,7 @@ pub(crate) fn value<T: Serialize + DeserializeOwned>(
     }
 }
 
-/// An answer that cannot be decoded at all is left to the client, which reports [`crate::Error::Answer`].
+/// The leader refuses an answer that the client could not read. A logged command has left that to the client.
 pub(crate) fn answer<T: Serialize + DeserializeOwned>(
     source: &dyn Source,
     answer: &T,
@@ -53,7 +53,10 @@ pub(crate) fn answer<T: Serialize + DeserializeOwned>(
     match catch_unwind(AssertUnwindSafe(|| quorate_codec::json::to_vec(answer))) {
         Ok(Ok(json)) if source.runs_on_leader() => Ok(shorten(json, answer)),
         Ok(Ok(json)) => Ok(json),
-        Ok(Err(error)) if error.kind == ErrorKind::Altered && replay::is_exact(source) => {
+        Ok(Err(error))
+            if source.runs_on_leader()
+                || (error.kind == ErrorKind::Altered && replay::is_exact(source)) =>
+        {
             Err(error.into_serde())
         }
         _ => serde_json::to_vec(answer),

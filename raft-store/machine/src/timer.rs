@@ -53,6 +53,7 @@ impl<'a, K: Key> TimerHandle<'a, K> {
     /// counts as now.
     pub fn set(&self, key: &(impl AsKey<K> + ?Sized), deadline: SystemTime) {
         if let Some(timer) = self.declared
+            && self.draft.admit_write()
             && self.draft.check(timer.keyed.check(self.draft, Access::Insert)).is_some()
             && let Some(encoded) = self.draft.check(timer.deadlines.encode_checked(&key.to_owned()))
         {

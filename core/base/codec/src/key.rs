@@ -93,14 +93,14 @@ pub fn to_vec_checked<K: Key>(key: &K) -> Result<Vec<u8>, Error> {
 /// # Errors
 /// As [`to_vec`]. The buffer may then have a part of the key.
 pub fn append<Q: Serialize + ?Sized>(bytes: &mut Vec<u8>, key: &Q) -> Result<(), Error> {
-    ser::Encoder(bytes).field(key)
+    ser::Encoder::new(bytes).field(key)
 }
 
 /// The bytes with which all strings begin that begin with `text`.
 #[must_use]
 pub fn text_prefix(text: &str) -> Vec<u8> {
     let mut bytes = Vec::new();
-    ser::Encoder(&mut bytes).escaped(text.as_bytes());
+    ser::Encoder::new(&mut bytes).escaped(text.as_bytes());
     bytes
 }
 

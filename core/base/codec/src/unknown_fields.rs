@@ -54,8 +54,7 @@ pub fn keep<T: Serialize + DeserializeOwned>(
 }
 
 fn reads_as<T: Serialize + DeserializeOwned>(bytes: &[u8], value: &T) -> bool {
-    from_slice::<T>(bytes)
-        .is_ok_and(|read| crate::json::check_read_back(value, &read, bytes.len()).is_ok())
+    from_slice::<T>(bytes).is_ok_and(|read| crate::json::check_read_back(value, &read).is_ok())
 }
 
 struct Merged {

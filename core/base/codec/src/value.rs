@@ -5,6 +5,7 @@
 
 use crate::Error;
 use crate::canonical::Canonical;
+use crate::json::{self, Tape};
 use crate::rewrite::Rewrite;
 use rmp::decode::MessageLen;
 use rmp_serde::config::BytesMode;
@@ -86,6 +87,9 @@ pub(crate) fn with_header<T: Serialize + DeserializeOwned>(
     header: &[u8],
     value: &T,
 ) -> Result<Vec<u8>, Error> {
+    let convert = |error: json::Error| Error::new(error.kind, error);
+    let written = Tape::of(value);
+    json::check_depth(&written).map_err(convert)?;
     let encode = |mode| {
         let mut bytes = Vec::with_capacity(128);
         bytes.extend_from_slice(header);
@@ -93,9 +97,9 @@ pub(crate) fn with_header<T: Serialize + DeserializeOwned>(
             Serializer::new(&mut bytes).with_struct_map().with_human_readable().with_bytes(mode);
         Canonical(value).serialize(&mut serializer).map_err(Error::encode)?;
         check_depth(&bytes[header.len()..])?;
-        let read = decode(&bytes[header.len()..]).map_err(Error::on_read_back)?;
-        crate::json::check_read_back(value, &read, bytes.len())
-            .map_err(|error| Error::new(error.kind, error))?;
+        let read: T = decode(&bytes[header.len()..]).map_err(Error::on_read_back)?;
+        let written = written.as_ref().map_err(|error| convert(error.clone()))?;
+        json::check_read_as(written, &read).map_err(convert)?;
         Ok::<_, Error>(bytes)
     };
     encode(BytesMode::ForceIterables).or_else(|_| encode(BytesMode::Normal))

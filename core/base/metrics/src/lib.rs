@@ -24,6 +24,7 @@
 pub mod guard;
 mod histogram;
 mod page;
+mod printable;
 mod process;
 mod progress;
 #[cfg(feature = "terminal")]
@@ -31,6 +32,7 @@ mod terminal;
 
 pub use histogram::{Buckets, Histogram};
 pub use page::{FORMAT, Labels, Page, Type};
+pub use printable::printable;
 pub use process::Process;
 pub use progress::{Progress, ProgressStatus};
 #[cfg(feature = "terminal")]

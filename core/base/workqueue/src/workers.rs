@@ -9,6 +9,7 @@ use crate::queue::{Outcome, WorkQueue};
 use crate::runs::Runs;
 use crate::{Known, Next, Runner, Wake};
 use futures::future::{BoxFuture, OptionFuture};
+use quorate_metrics::printable;
 use quorate_seams::Monotonic;
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};
@@ -194,14 +195,14 @@ impl<K, E> fmt::Debug for Workers<K, E> {
 
 fn log_failure(reconciler: &str, key: &dyn Display, failures: u32, error: &dyn Failure) {
     if error.is_expected(failures) {
-        tracing::debug!(target: LOG_TARGET, reconciler, %key, failures, %error, "reconciling failed, trying again");
+        tracing::debug!(target: LOG_TARGET, reconciler, key = %printable(key), failures, error = %printable(error), "reconciling failed, trying again");
     } else {
-        tracing::warn!(target: LOG_TARGET, reconciler, %key, failures, %error, "reconciling failed");
+        tracing::warn!(target: LOG_TARGET, reconciler, key = %printable(key), failures, error = %printable(error), "reconciling failed");
     }
 }
 
 fn log_loop(reconciler: &str, key: &dyn Display) {
-    tracing::warn!(target: LOG_TARGET, reconciler, %key, "object is reconciled in a tight loop, slowing down");
+    tracing::warn!(target: LOG_TARGET, reconciler, key = %printable(key), "object is reconciled in a tight loop, slowing down");
 }
 
 fn log_stall(runner: &Runner, waiting: usize) {

@@ -8,6 +8,7 @@ use super::wire::{self, Kind, Reply, Role};
 use super::{CallError, CallErrorKind, Method, Origin, Replies, StreamMethod, trace};
 use crate::context::Context;
 use crate::instance::Instance;
+use crate::keys::MAX_KEY_BYTES;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
@@ -214,6 +215,9 @@ impl Target {
         role: Role,
     ) -> Result<Self, CallError> {
         let key = context.locate(key).map_err(|error| CallError::of_lookup(&error.into()))?;
+        context
+            .check_size("key", key.len(), MAX_KEY_BYTES)
+            .map_err(|error| CallError::refused(CallErrorKind::Invalid, error.to_string()))?;
         Ok(Self::Item { context: context.clone(), key: key.into(), role })
     }
 

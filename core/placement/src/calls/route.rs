@@ -102,10 +102,20 @@ impl Target {
     }
 
     /// Sends a request until an instance takes it, and waits for the first reply.
-    pub(super) async fn exchange(
+    pub(super) fn exchange(
+        &self,
+        request: Request,
+        limit: Duration,
+    ) -> impl Future<Output = Result<Exchange, CallError>> {
+        self.exchange_with(request, limit, |_| {})
+    }
+
+    /// As [`Self::exchange`], and `prepare` may change the request before each attempt.
+    pub(super) async fn exchange_with(
         &self,
         mut request: Request,
         limit: Duration,
+        mut prepare: impl FnMut(&mut Request),
     ) -> Result<Exchange, CallError> {
         let Instance { endpoint, options, .. } = &**self.instance();
         let clock = &*options.clock;
@@ -118,6 +128,7 @@ impl Target {
             endpoint.check_open()?;
             let error = match route.find_peer().await {
                 Ok(peer) => {
+                    prepare(&mut request);
                     request.timeout = route.deadline - clock.now();
                     if request.kind == Kind::Call {
                         request.origin = Origin::current();

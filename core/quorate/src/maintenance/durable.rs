@@ -40,7 +40,7 @@ impl Maintenance<'_> {
     /// # Errors
     /// The file exists or cannot be written, or the store is kept in memory. After an error, no file is left behind.
     pub async fn backup(&self, file: impl Into<PathBuf> + Send) -> Result<u64, Error> {
-        Ok(self.handle.instance.backup(file).await?)
+        Ok(self.handle.instance.backup_without_quorum(file).await?)
     }
 
     /// Like [`Self::backup`], but to a writer. Returns the writer, flushed, and the size in bytes.

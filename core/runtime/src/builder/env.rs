@@ -1,10 +1,11 @@
 //! Settings from environment variables.
 
 use super::InstanceBuilder;
-use crate::variables::{self, Apply, addresses, list};
+use crate::variables::{self, Apply, addresses, list, unquoted};
 use crate::{BackupSchedule, Error, Instance, Keyring, Result, Secret};
 use quorate_types::{Quantity, go_duration};
-use std::ffi::OsString;
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -21,10 +22,10 @@ const VARIABLES: &[(&str, Apply<InstanceBuilder>)] = &[
     ("QUORATE_SECRET_FILE", |builder, path| Ok(builder.secret(Secret::read(path)?))),
     ("QUORATE_NAME", |builder, text| Ok(builder.name(text))),
     ("QUORATE_ZONE", |builder, text| Ok(builder.zone(text))),
-    ("QUORATE_LABELS", |builder, text| list(text).try_fold(builder, label)),
+    ("QUORATE_LABELS", |builder, text| labels(builder, text)),
     ("QUORATE_CAPACITY", |builder, text| Ok(builder.capacity(parse(text, "a whole number")?))),
-    ("QUORATE_OFFERS", |builder, text| list(text).try_fold(builder, offer)),
-    ("QUORATE_DEVICES", |builder, text| list(text).try_fold(builder, devices)),
+    ("QUORATE_OFFERS", |builder, text| offers(builder, text)),
+    ("QUORATE_DEVICES", |builder, text| devices(builder, text)),
     ("QUORATE_LEASE", |builder, text| Ok(builder.lease(duration(text)?))),
     ("QUORATE_VOTERS", |builder, text| Ok(builder.voters(parse(text, "a whole number")?))),
     ("QUORATE_STANDBYS", |builder, text| Ok(builder.standbys(parse(text, "a whole number")?))),
@@ -92,22 +93,41 @@ impl Instance {
     ///
     /// An empty variable counts as unset. Without any, the instance is a cluster of its own. With an
     /// address it needs seeds or a DNS name, so that a forgotten variable founds no second cluster.
+    /// A value in quotes, a key that a list names twice, and a misspelt name of a variable are refused.
     ///
     /// # Errors
     /// [`Error::Setting`], which names the variable.
     pub fn from_env() -> Result<InstanceBuilder> {
-        from_variables(&|name| std::env::var_os(name))
+        from_variables(&std::env::vars_os().collect())
     }
 }
 
-fn from_variables(lookup: &dyn Fn(&str) -> Option<OsString>) -> Result<InstanceBuilder> {
+fn from_variables(environment: &BTreeMap<OsString, OsString>) -> Result<InstanceBuilder> {
+    let lookup = |name: &str| environment.get(OsStr::new(name)).cloned();
     let (mut builder, found) =
-        variables::apply(Instance::builder(DEFAULT_DATA_DIR), VARIABLES, lookup)?;
+        variables::apply(Instance::builder(DEFAULT_DATA_DIR), VARIABLES, &lookup)?;
+    for name in environment.keys().filter_map(|name| name.to_str()) {
+        if let Some(meant) = near_miss(name).filter(|meant| !found.contains(meant)) {
+            let reason = format!(
+                "is not set, but {name} is, which has no meaning: correct or unset that variable"
+            );
+            return Err(Error::setting(meant, reason));
+        }
+    }
     if found.contains(&"QUORATE_ADDRESS") && !found.contains(&"QUORATE_SEEDS") {
         // The start refuses an empty list, unless the program adds seeds or there is a DNS name.
         builder = builder.seeds::<String>([]);
     }
     Ok(builder)
+}
+
+/// The variable that an unknown name differs from by a typing error: by one letter, or by two in a long name.
+fn near_miss(name: &str) -> Option<&'static str> {
+    let mut known = VARIABLES.iter().map(|(known, _)| *known);
+    if !name.starts_with("QUORATE_") || known.clone().any(|known| known == name) {
+        return None;
+    }
+    known.find(|known| strsim::osa_distance(name, known) <= if known.len() < 16 { 1 } else { 2 })
 }
 
 #[cfg(not(feature = "http"))]
@@ -129,21 +149,42 @@ fn backups(
     Ok(builder.backups(change(schedule)))
 }
 
-fn label(builder: InstanceBuilder, pair: &str) -> Result<InstanceBuilder> {
-    let (key, value) = pair.split_once('=').ok_or_else(|| invalid(pair, "key=value"))?;
-    Ok(builder.label(key.trim(), value.trim()))
+fn labels(builder: InstanceBuilder, text: &str) -> Result<InstanceBuilder> {
+    let labels = pairs(text, "key=value")?.into_iter();
+    Ok(labels.fold(builder, |builder, (key, value)| builder.label(key, value)))
 }
 
-fn offer(builder: InstanceBuilder, pair: &str) -> Result<InstanceBuilder> {
-    let (resource, amount) =
-        pair.split_once('=').ok_or_else(|| invalid(pair, "resource=amount"))?;
-    Ok(builder.offer(resource.trim(), parse(amount.trim(), "a whole number")?))
+fn offers(builder: InstanceBuilder, text: &str) -> Result<InstanceBuilder> {
+    pairs(text, "resource=amount")?.into_iter().try_fold(builder, |builder, (resource, amount)| {
+        let is_misspelt = |usual: &&str| resource != *usual && resource.eq_ignore_ascii_case(usual);
+        if let Some(usual) = ["cpu", "memory"].into_iter().find(is_misspelt) {
+            return Err(invalid(resource, &format!("{usual:?} in lower case")));
+        }
+        Ok(builder.offer(resource, parse(amount, "a whole number")?))
+    })
 }
 
-fn devices(builder: InstanceBuilder, pair: &str) -> Result<InstanceBuilder> {
-    let expected = "resource=names, with spaces between the names";
-    let (resource, names) = pair.split_once('=').ok_or_else(|| invalid(pair, expected))?;
-    Ok(builder.offer_devices(resource.trim(), names.split_whitespace()))
+fn devices(builder: InstanceBuilder, text: &str) -> Result<InstanceBuilder> {
+    let expected = "resource=names, with spaces between the names and commas between the resources";
+    pairs(text, expected)?.into_iter().try_fold(builder, |builder, (resource, names)| {
+        if names.contains('=') {
+            return Err(invalid(text, expected));
+        }
+        Ok(builder.offer_devices(resource, names.split_whitespace()))
+    })
+}
+
+/// The items of a list such as `a=1,b=2`.
+fn pairs<'t>(text: &'t str, expected: &str) -> Result<BTreeMap<&'t str, &'t str>> {
+    let mut pairs = BTreeMap::new();
+    for pair in list(text) {
+        let (key, value) = pair.split_once('=').ok_or_else(|| invalid(pair, expected))?;
+        let key = unquoted(key.trim())?;
+        if pairs.insert(key, unquoted(value.trim())?).is_some() {
+            return Err(Error::other(format!("names {key:?} twice: expected {expected}")));
+        }
+    }
+    Ok(pairs)
 }
 
 fn duration(text: &str) -> Result<Duration> {
@@ -174,7 +215,7 @@ mod tests {
     use super::*;
 
     fn read(variables: &[(&str, &str)]) -> Result<InstanceBuilder> {
-        from_variables(&|name| Some(variables.iter().find(|(key, _)| *key == name)?.1.into()))
+        from_variables(&variables.iter().map(|(name, value)| (name.into(), value.into())).collect())
     }
 
     #[test]
@@ -228,6 +269,28 @@ mod tests {
             let error = read(&[(name, value)]).unwrap_err().to_string();
             assert!(error.starts_with(name) && !error.contains("hunter2"), "{error}");
         }
+    }
+
+    #[test]
+    fn values_that_would_be_misread_are_refused() {
+        for (name, value, cause) in [
+            ("QUORATE_DATA_DIR", "\"/data\"", "quotes"),
+            ("QUORATE_ZONE", "'eu-1'", "quotes"),
+            ("QUORATE_LABELS", "disk=\"ssd\"", "quotes"),
+            ("QUORATE_LABELS", "disk=ssd,disk=hdd", "twice"),
+            ("QUORATE_OFFERS", "cpu=1,cpu=2", "twice"),
+            ("QUORATE_OFFERS", "CPU=4000", "\"cpu\""),
+            ("QUORATE_DEVICES", "gpu=0,gpu=1", "twice"),
+            ("QUORATE_DEVICES", "gpu=0 1 tape=st0", "commas"),
+            ("QUORATE_ENCRYPTION_KEY_FILE", "/keys", "QUORATE_ENCRYPTION_KEYS_FILE"),
+            ("QUORATE_DATADIR", "/data", "QUORATE_DATA_DIR"),
+            ("QUORATE_SEED", "a:1", "QUORATE_SEEDS"),
+        ] {
+            let error = read(&[(name, value)]).expect_err(value).to_string();
+            assert!(error.contains(name) && error.contains(cause), "{error}");
+        }
+        // Kubernetes sets the first for a Service named `quorate`, and the supervisor sets the second.
+        assert!(read(&[("QUORATE_PORT", "tcp://a:1"), ("QUORATE_DEVICES_GPU", "0")]).is_ok());
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! Invariant: names, keys and errors stay text. None of their characters can move the cursor or begin a line.
 
+use quorate_metrics::printable;
 use std::fmt;
 
 /// A table with a heading. Columns that are empty in all rows are left out.
@@ -36,19 +37,6 @@ impl<const N: usize> fmt::Display for Columns<N> {
         }
         Ok(())
     }
-}
-
-/// The text with its control characters escaped, and those that turn its direction.
-pub(super) fn printable(text: &str) -> String {
-    let mut shown = String::with_capacity(text.len());
-    for it in text.chars() {
-        if it.is_control() || matches!(it, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
-            shown.extend(it.escape_default());
-        } else {
-            shown.push(it);
-        }
-    }
-    shown
 }
 
 /// An empty cell for `None`.

@@ -1,10 +1,10 @@
 //! The command `versions dry-run`.
 
 use super::Session;
-use super::columns::printable;
 use super::terminal::Outcome;
 use crate::operator::protocol::{Refusal, RefusalKind, Request};
 use quorate_machine::operator::DryRun;
+use quorate_metrics::printable;
 use serde_json::json;
 
 impl Session<'_> {

@@ -2,11 +2,12 @@
 
 use super::Session;
 use super::arguments::Confirmation;
-use super::columns::{printable, size};
+use super::columns::size;
 use super::status::work_of;
 use super::terminal::{Exit, Outcome};
 use crate::operator::protocol::{RefusalKind, Request};
 use crate::status::{InstanceState, Role};
+use quorate_metrics::printable;
 use serde_json::json;
 use std::future::ready;
 use std::path::Path;
@@ -65,7 +66,7 @@ impl Session<'_> {
         let id = self.terminal.with_progress(founding, progress).await;
         let id = format!("{:x}", id.map_err(|it| failed(&it.reason))?);
         let verb = if before.lineage.is_some() { "already belongs" } else { "now belongs" };
-        let text = || printable(&format!("{} {verb} to the cluster {id}", before.name));
+        let text = || printable(format_args!("{} {verb} to the cluster {id}", before.name));
         self.terminal.show(&json!({ "cluster_id": id }), text)
     }
 
@@ -75,7 +76,7 @@ impl Session<'_> {
         let bytes =
             self.terminal.with_progress(self.operator.backup(file, &received), progress).await?;
         let file = file.display().to_string();
-        let text = || printable(&format!("wrote {} to {file}", size(bytes)));
+        let text = || printable(format_args!("wrote {} to {file}", size(bytes)));
         self.terminal.show(&json!({ "file": file, "bytes": bytes }), text)
     }
 }

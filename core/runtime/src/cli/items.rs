@@ -2,10 +2,11 @@
 
 use super::Session;
 use super::arguments::{Item, Owners};
-use super::columns::{Columns, cell, printable};
+use super::columns::{Columns, cell};
 use super::terminal::Outcome;
 use crate::operator::protocol::{ItemName, ItemReport, Request};
 use crate::status::PlacementStatus;
+use quorate_metrics::printable;
 use quorate_placement::overview::{ItemFilter, ItemList, ListedItem};
 
 impl Session<'_> {
@@ -60,7 +61,8 @@ impl Session<'_> {
 
     async fn show_item(&self, request: &Request) -> Outcome<()> {
         let report: ItemReport = self.operator.ask(request).await?;
-        self.terminal.show(&report, || printable(&format!("{}: {}", report.key, report.summary)))
+        self.terminal
+            .show(&report, || printable(format_args!("{}: {}", report.key, report.summary)))
     }
 }
 

@@ -1,12 +1,13 @@
 //! The commands `status`, `events` and `ready`.
 
 use super::Session;
-use super::columns::{Columns, age, cell, printable, size};
+use super::columns::{Columns, age, cell, size};
 use super::terminal::{Exit, Outcome};
 use super::{items, machines, workloads};
 use crate::operator::protocol::{BY_OPERATOR, Request};
 use crate::status::{InstanceStatus, Phase, Problem, Role, Severity, Status};
 use futures::future::join_all;
+use quorate_metrics::printable;
 use std::cmp::Reverse;
 
 impl Session<'_> {

@@ -1,9 +1,9 @@
 //! Results go to standard output. Questions, progress and errors go to standard error.
 
 use super::arguments::{Format, Options};
-use super::columns::printable;
 use crate::Error;
 use crate::operator::protocol::{Refusal, RefusalKind};
+use quorate_metrics::printable;
 use quorate_seams::{SharedClock, SystemClock, spawn_blocking};
 use serde::Serialize;
 use std::convert::Infallible;

@@ -10,6 +10,7 @@ mod upkeep;
 pub(crate) use access::Access;
 pub use builder::ClusterClientBuilder;
 
+use crate::application_store::ApplicationStore;
 use crate::operator::OperatorClient;
 use crate::operator::protocol::Request;
 use crate::status::Status;
@@ -65,7 +66,7 @@ impl ClusterClient {
     /// It was not added with [`ClusterClientBuilder::machine`].
     pub fn machine<M: StateMachine>(&self) -> Result<Client<M>> {
         let Shared { machines, proposer, operator, .. } = &*self.0;
-        Ok(machines.client(self.store(), proposer.clone(), &operator.seams)?)
+        Ok(machines.client(self.0.store.clone(), proposer.clone(), &operator.seams)?)
     }
 
     /// As [`Instance::map`](crate::Instance::map).
@@ -77,7 +78,7 @@ impl ClusterClient {
     /// As [`Instance::store`](crate::Instance::store).
     #[must_use]
     pub fn store(&self) -> SharedStore {
-        self.0.store.clone()
+        ApplicationStore::around(self.0.store.clone())
     }
 
     /// Waits until the client can no longer work, and returns [`Error::Failed`]: one of its machines is older than the version

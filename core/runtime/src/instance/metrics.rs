@@ -14,7 +14,7 @@ impl Instance {
     #[quorate_macros::boxed]
     pub async fn metrics(&self) -> Result<String> {
         let mut page = Page::default();
-        let has_leader = self.store().status().leader.is_some();
+        let has_leader = self.unguarded_store().status().leader.is_some();
         for (name, help, value) in [
             ("quorate_instance_has_leader", "Whether the instance reaches a leader.", has_leader),
             ("quorate_instance_is_leader", "Whether the instance leads.", self.is_leader()),

@@ -45,7 +45,8 @@ impl Instance {
         let prefix = checked_prefix(&table).await?;
         let registration = self.register().await?;
         let summary = policy.summary();
-        let placement = registration.place_rows(name, self.store(), prefix, policy).await?;
+        let placement =
+            registration.place_rows(name, self.unguarded_store(), prefix, policy).await?;
         self.compare_policy(name, summary);
         Ok(placement)
     }
@@ -86,7 +87,7 @@ impl Instance {
         K: Key,
         T: Serialize + DeserializeOwned + Send + Sync + 'static,
     {
-        let rows = (self.store(), checked_prefix(&table).await?);
+        let rows = (self.unguarded_store(), checked_prefix(&table).await?);
         let summary = policy.summary();
         let placement = self.register().await?.place_with_keys(name, Some(rows), policy).await?;
         self.compare_policy(name, summary);
@@ -174,7 +175,8 @@ impl Instance {
         if let Some(registration) = self.registration() {
             return Ok(registration);
         }
-        let registration = Registration::start(self.store(), self.placement_options()?).await?;
+        let registration =
+            Registration::start(self.unguarded_store(), self.placement_options()?).await?;
         self.with_running(|running| running.registration = Some(registration.clone()))?;
         #[cfg(feature = "raft")]
         self.check_lease();
@@ -184,7 +186,8 @@ impl Instance {
     /// Records a restore in the store if only the restored members know of it, and not those that join later.
     pub(crate) async fn finish_restore(&self) -> Result<()> {
         if self.backend()?.epoch_offset() != 0 {
-            Registration::finish_restore(&self.store(), &self.placement_options()?).await?;
+            Registration::finish_restore(&self.unguarded_store(), &self.placement_options()?)
+                .await?;
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use crate::{Error, InstanceInfo, Result};
 use quorate_placement::Observer;
-use quorate_placement::unstable::{Devices, Propagator, Transport};
+use quorate_placement::unstable::{Devices, Propagator, Transport, check_labels};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,6 +66,7 @@ impl Profile {
         if self.lease < Duration::from_secs(1) {
             return Err(Error::setting("lease", "must be a second or longer"));
         }
+        check_labels(&self.info).map_err(|error| Error::setting("label", error.to_string()))?;
         for (resource, names) in &self.devices {
             let mut seen = BTreeSet::new();
             if let Some(name) = names.iter().find(|name| !seen.insert(*name)) {

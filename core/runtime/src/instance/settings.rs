@@ -14,7 +14,7 @@ impl Instance {
     pub(crate) fn compare_settings(&self, presence: Arc<Presence>, own: Settings) -> Task<()> {
         let restored_at = self.backend().ok().and_then(|it| it.restored_at()).unwrap_or_default();
         let (comparison, task) =
-            Comparison::start(self.store(), presence, own, restored_at, self.clock());
+            Comparison::start(self.unguarded_store(), presence, own, restored_at, self.clock());
         self.shared.comparison.get_or_init(|| comparison);
         task
     }
@@ -39,7 +39,8 @@ impl Instance {
         let lease = self.shared.profile.lease;
         let own = Settings::new(&self.shared.settings, lease);
         let own = voters.into_iter().fold(own, Settings::with_voters);
-        let (presence, renewal) = Presence::start(self.store(), self.name(), lease, self.clock());
+        let (presence, renewal) =
+            Presence::start(self.unguarded_store(), self.name(), lease, self.clock());
         let comparing = self.compare_settings(presence, own);
         self.with_running(|running| running.tasks.extend([renewal, comparing]))
     }

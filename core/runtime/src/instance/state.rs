@@ -1,6 +1,7 @@
 //! Machines, reconcilers, maps and locks.
 
 use super::Instance;
+use crate::application_store::ApplicationStore;
 use crate::{
     Client, Context, Fence, Key, Map, Next, ReconcileError, Result, Session, StateMachine,
     TableClient, Task, Term,
@@ -20,7 +21,7 @@ impl Instance {
     pub fn machine<M: StateMachine>(&self) -> Result<Client<M>> {
         let shared = &self.shared;
         Ok(shared.machines.client(
-            self.store(),
+            self.unguarded_store(),
             shared.endpoints.clone(),
             &shared.settings.seams,
         )?)
@@ -43,7 +44,7 @@ impl Instance {
     }
 
     /// Typed values below a prefix of the store, for state that needs no commands. Keys below
-    /// `/quorate/` are reserved.
+    /// `/quorate/` are reserved, and writing one fails.
     #[must_use]
     pub fn map<V: Serialize + DeserializeOwned + Send + 'static>(&self, prefix: &str) -> Map<V> {
         Map::new(self.store(), prefix)
@@ -69,7 +70,7 @@ impl Instance {
         F: Fn(Term) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = ()> + Send,
     {
-        quorate_coordination::while_leading(self.store(), work)
+        quorate_coordination::while_leading(self.unguarded_store(), work)
     }
 
     /// A fence for [`Client::fenced`], in a task of [`while_leading`](Self::while_leading). It ends when
@@ -80,7 +81,7 @@ impl Instance {
     /// The term is over, or the store does not answer.
     #[quorate_macros::boxed]
     pub async fn leader_fence(&self, term: Term) -> Result<Fence> {
-        let store = self.store();
+        let store = self.unguarded_store();
         Ok(retry(|| quorate_machine::unstable::claim_term(&*store, term)).await?)
     }
 
@@ -103,9 +104,17 @@ impl Instance {
         Ok(quorate_encryption::count_outdated(&raw, keys).await?)
     }
 
-    /// The key-value store below all of this, with etcd's transactions, watches and leases.
+    /// The key-value store below all of this, with etcd's transactions, watches and leases. A transaction fails
+    /// if it could put or delete a key below `/quorate/`.
     #[must_use]
     pub fn store(&self) -> SharedStore {
+        ApplicationStore::around(self.unguarded_store())
+    }
+
+    /// The store as the runtime itself uses it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unguarded_store(&self) -> SharedStore {
         self.shared.store.clone()
     }
 }

@@ -41,7 +41,7 @@ impl Instance {
 
     /// One for each of its machines.
     pub(crate) fn machine_operators(&self) -> Vec<quorate_machine::operator::Operator> {
-        self.machines().operators(&self.store(), &(self.shared.endpoints.clone() as _))
+        self.machines().operators(&self.unguarded_store(), &(self.shared.endpoints.clone() as _))
     }
 
     pub(crate) fn has_begun_stop(&self) -> bool {

@@ -14,6 +14,13 @@ use std::time::Duration;
 /// Interval of the checks whether the instance has gained or lost a vote.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Whether a quorum has to confirm that a backup has all acknowledged writes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Quorum {
+    Required,
+    Optional,
+}
+
 /// # Backups
 impl Instance {
     /// Writes a backup of the whole cluster to a new file, which only its owner can read, and
@@ -21,13 +28,21 @@ impl Instance {
     /// it from one that does. [`Offline::restore`](crate::Offline::restore) creates
     /// a cluster from it.
     ///
-    /// A voter that has no majority backs up what it has, which may lack the latest changes.
+    /// The backup has every write that was acknowledged before this call.
     ///
     /// # Errors
-    /// The file exists or cannot be written, no voter answers, or the store is kept in memory. No
+    /// The file exists or cannot be written, no quorum answers, or the store is kept in memory. No
     /// file is left behind then.
     pub async fn backup(&self, file: impl Into<PathBuf> + Send) -> Result<u64> {
-        self.maintenance().backup(file.into()).await
+        self.maintenance().backup(file.into(), Quorum::Required).await
+    }
+
+    /// As [`backup`](Self::backup), but a voter that has lost its quorum saves what it has, which may lack acknowledged writes.
+    ///
+    /// # Errors
+    /// As for [`backup`](Self::backup). An instance that does not vote still needs a quorum.
+    pub async fn backup_without_quorum(&self, file: impl Into<PathBuf> + Send) -> Result<u64> {
+        self.maintenance().backup(file.into(), Quorum::Optional).await
     }
 }
 
@@ -35,14 +50,14 @@ impl Maintenance<'_> {
     /// Writes a backup of a member in this process to a writer, and returns that and the size.
     #[doc(hidden)]
     pub async fn backup_to<W: Write + Send + 'static>(&self, writer: W) -> Result<(W, u64)> {
-        let running = self.member_to_copy().await?;
+        let running = self.member_to_copy(Quorum::Optional).await?;
         let member = raft_member(&running, "backed up")?;
         let written = member.backup_to(writer).await;
         Ok(written.map_err(|error| MemberError::member(member.id(), error))?)
     }
 
     #[quorate_macros::boxed]
-    async fn backup(&self, file: PathBuf) -> Result<u64> {
+    async fn backup(&self, file: PathBuf, quorum: Quorum) -> Result<u64> {
         if !self.instance.is_voter()
             && let Some(network) = transfer::network(self.instance)
         {
@@ -54,13 +69,13 @@ impl Maintenance<'_> {
             };
             return source.fetch(&file, &AtomicU64::new(0)).await;
         }
-        let running = self.member_to_copy().await?;
+        let running = self.member_to_copy(quorum).await?;
         let member = raft_member(&running, "backed up")?;
         Ok(member.backup(file).await.map_err(|error| MemberError::member(member.id(), error))?)
     }
 
     /// Returns a member in this process, once it has all that was committed.
-    async fn member_to_copy(&self) -> Result<Arc<dyn RunningMember>, StoreError> {
+    async fn member_to_copy(&self, quorum: Quorum) -> Result<Arc<dyn RunningMember>, StoreError> {
         let running = self.any()?;
         let store = running.reserve();
         let caught_up = match self.instance.shared.before_backup.get() {
@@ -70,6 +85,11 @@ impl Maintenance<'_> {
         if let Err(error) = caught_up {
             if !error.is_transient() || self.has_majority() {
                 return Err(error);
+            }
+            if quorum == Quorum::Required {
+                return Err(StoreError::unavailable(
+                    "this voter has no quorum, so a backup might lack acknowledged writes: `backup_without_quorum` saves what it has",
+                ));
             }
             tracing::warn!("no majority of the members runs: a backup may lack the latest changes");
         }
@@ -89,7 +109,7 @@ pub(crate) async fn take_backups(instance: Instance, schedule: BackupSchedule) {
     let Some(dir) = &shared.settings.data_dir else { return };
     let source = || {
         let instance = instance.clone();
-        async move { Ok(instance.maintenance().member_to_copy().await?) }.boxed()
+        async move { Ok(instance.maintenance().member_to_copy(Quorum::Optional).await?) }.boxed()
     };
     loop {
         until_takes_backups(&instance, true).await;

@@ -54,7 +54,7 @@ impl Maintenance<'_> {
     pub fn has_majority(&self) -> bool {
         let running = self.running();
         if running.is_empty() {
-            return self.instance.store().status().leader.is_some();
+            return self.instance.unguarded_store().status().leader.is_some();
         }
         running.iter().any(|one| one.durable().is_none_or(|member| member.core().has_majority()))
     }

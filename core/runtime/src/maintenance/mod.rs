@@ -64,7 +64,7 @@ impl Maintenance<'_> {
     /// # Errors
     /// The store has no leader that answers.
     pub async fn compact(&self) -> Result<Revision> {
-        let store = self.instance.store();
+        let store = self.instance.unguarded_store();
         let now = store.range(RangeRequest::key("/quorate")).await?.revision;
         match store.compact(now).await {
             Ok(()) => Ok(now),

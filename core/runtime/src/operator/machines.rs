@@ -66,7 +66,7 @@ impl RequestHandler {
             let text = format!(
                 "{BY_OPERATOR} {has} {verb} the row {key:?} of the table {table} without a command (its digest was {digest})"
             );
-            tracing::warn!("{text}");
+            tracing::warn!("{}", quorate_metrics::printable(&text));
             self.subject.event_log.keep(&*self.subject.clock, text);
         };
         match edited {

@@ -160,7 +160,7 @@ impl Subject {
     fn has_leader(&self) -> bool {
         match (&self.membership, &self.instance) {
             (Some(membership), _) => !membership.is_leaderless,
-            (None, Some(instance)) => instance.store().status().leader.is_some(),
+            (None, Some(instance)) => instance.unguarded_store().status().leader.is_some(),
             (None, None) => false,
         }
     }

@@ -62,7 +62,7 @@ async fn overviews(instance: &Instance) -> Vec<Overview> {
 /// Only their names, if the store does not answer.
 pub(super) async fn machines(instance: &Instance) -> Vec<MachineStatus> {
     let machines = instance.machines();
-    let store = instance.store();
+    let store = instance.unguarded_store();
     let inspected = timeout(&*instance.clock(), ANSWER_TIMEOUT, machines.inspect(&*store)).await;
     let Some(Ok(inspections)) = inspected else {
         let names = machines.versions().into_keys();

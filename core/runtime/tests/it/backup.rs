@@ -1,9 +1,9 @@
 //! Backups and restores.
 
 use crate::loopback::Loopback;
-use crate::notes::{serve, wait_for_grants, wait_for_text, write};
+use crate::notes::{Notes, serve, wait_for_grants, wait_for_text, write};
 use quorate_runtime::seams::{Random, SeededRandom};
-use quorate_runtime::{BackupSchedule, Error};
+use quorate_runtime::{BackupSchedule, Error, Instance};
 use quorate_test_support::eventually;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -70,4 +70,23 @@ async fn a_file_that_is_no_backup_leaves_no_directory() {
     fs::write(loopback.path("junk"), "junk").unwrap();
     loopback.builder(0).offline().restore(loopback.path("junk")).await.unwrap_err();
     assert!(!loopback.path("0").exists());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_voter_without_quorum_takes_a_backup_only_if_asked_by_name() {
+    let loopback = Loopback::new(3);
+    let all = loopback.start(0..3).await;
+    write(&all[0], 0, "before").await;
+    all[1].kill().await;
+    all[2].kill().await;
+    eventually("the loss is noticed", async || !all[0].maintenance().has_majority()).await;
+    let file = loopback.path("backup");
+    let error = all[0].backup(&file).await.unwrap_err();
+    assert!(error.is_transient() && error.to_string().contains("backup_without_quorum"), "{error}");
+    assert!(!file.exists());
+
+    all[0].backup_without_quorum(&file).await.unwrap();
+    let restored = Instance::builder(loopback.path("restored")).machine(Notes);
+    let restored = restored.offline().restore(&file).await.unwrap().start().await.unwrap();
+    wait_for_text(&restored, 0, "before").await;
 }

@@ -18,11 +18,13 @@ mod fleet;
 mod forwarding;
 #[cfg(feature = "raft")]
 mod full_store;
+mod grpc_relay;
 #[cfg(feature = "raft")]
 mod handler_errors;
 mod hosted;
 #[cfg(feature = "raft")]
 mod idle_workers;
+mod input_limits;
 #[cfg(feature = "jobs")]
 mod jobs;
 mod key_order;
@@ -54,6 +56,7 @@ mod refused_starts;
 mod relay;
 #[cfg(feature = "raft")]
 mod releases;
+mod reserved_keys;
 #[cfg(feature = "jobs")]
 mod resources;
 mod returns;

@@ -1,7 +1,7 @@
 //! What instances log and answer: no warnings while all is well, and no advice to recover before that is due.
 
 use crate::loopback::{Loopback, leader, wait_for_roles};
-use crate::notes::{stop, write};
+use crate::notes::{NOTES, Notes, client, stop, write};
 use futures::future::{BoxFuture, join, join_all};
 use quorate_runtime::seams::sync::Mutex;
 use quorate_runtime::seams::{Clock, Monotonic, Seams, SharedClock, SystemClock, WallTime};
@@ -90,6 +90,26 @@ async fn start_staggered(
     let (mut all, others) = soon(join(loopback.start(0..1), others)).await;
     all.extend(others);
     all
+}
+
+#[test]
+fn errors_and_panics_of_the_application_forge_no_line() {
+    const FORGED: &str = "\u{1b}[2J\nERROR the disk has failed";
+    with_log(async |log| {
+        let instance = Instance::in_memory().machine(Notes).start().await.unwrap();
+        let notes = client(&instance).table(NOTES);
+        let _reconciling = instance.reconcile(notes, async |key, _| {
+            assert!(key == 0, "in a panic{FORGED}");
+            Err(format!("in an error{FORGED}").into())
+        });
+        write(&instance, 0, "").await;
+        write(&instance, 1, "").await;
+        log.wait_for("in an error").await;
+        log.wait_for("in a panic").await;
+        for line in log.lines_with(&["the disk has failed"]) {
+            assert!(line.contains(r"\u{1b}[2J\nERROR") && !line.contains('\u{1b}'), "{line}");
+        }
+    });
 }
 
 #[test]

@@ -180,7 +180,7 @@ async fn the_leader_completes_a_reset_and_leaves_later_timers_alone() {
         expire(&instance, id, HOUR).await;
     }
     let notes = client(&instance);
-    let store = instance.store();
+    let store = instance.unguarded_store();
     let key = format!("{ROOT}reset");
     // A caller that is gone after the first step, which is this byte.
     let mut machines = quorate_runtime::machine::Machines::default();
@@ -201,7 +201,7 @@ async fn the_leader_completes_a_reset_and_leaves_later_timers_alone() {
 
 /// Writes what release 0.4.0 leaves of a clock that was 300 days ahead, and checks what a reset makes of it.
 async fn reset_data_of_release_0_4(instance: &Instance) {
-    let store = instance.store();
+    let store = instance.unguarded_store();
     let start = instance.clock().wall().0;
     let bytes = |after: Duration| u64::try_from((start + after).as_millis()).unwrap().to_be_bytes();
     let key =

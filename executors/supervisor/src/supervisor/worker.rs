@@ -445,7 +445,7 @@ impl Worker {
         };
         self.statuses.start_failed(&id);
         let message = redact(&self.desired, &error.to_string());
-        tracing::info!(program = self.slot.record.name, message, "cannot start a program");
+        tracing::info!(program = self.slot.record.name, error = message, "cannot start a program");
         // The executor has an exit record after `Error::Start`.
         if self.plan.restart == RestartPolicy::Never
             && !error.is_transient()

@@ -11,6 +11,7 @@ use crate::wire::Outcome;
 use crate::{Error, Machines, Proposer};
 use futures::future::{BoxFuture, join_all};
 use futures::stream::{self, StreamExt};
+use quorate_metrics::printable;
 use quorate_seams::SharedClock;
 use quorate_store::{
     Error as StoreError, EventKind, KeyRange, RangeRequest, SharedStore, WatchRequest, WatchStream,
@@ -71,7 +72,7 @@ impl Driver {
         while let Err(error) = self.drive().await {
             if !error.is_transient() && self.clock.now() >= quiet_until {
                 let machine = self.machine.name;
-                tracing::warn!(machine, %error, "cannot fire timers, build indexes or migrate");
+                tracing::warn!(machine, error = %printable(&error), "cannot fire timers, build indexes or migrate");
                 quiet_until = self.clock.now() + WARNING_INTERVAL;
             }
             self.clock.sleep(RETRY_INTERVAL).await;
@@ -87,7 +88,7 @@ impl Driver {
         loop {
             let (revision, report) = self.step(self.command).await?;
             if let Some(first) = report.failures.first() {
-                tracing::error!(machine, failures = report.failures.len(), "{first}");
+                tracing::error!(machine, failures = report.failures.len(), "{}", printable(first));
                 if let Some(monitor) = &self.monitor {
                     monitor.after_failure(first);
                 }

@@ -1,6 +1,7 @@
 //! The task that keeps a mirror up to date.
 
 use super::Stale;
+use super::migrations::Migrations;
 use super::view::View;
 use crate::Error;
 use quorate_coordination::{Changes, RangeWatcher};
@@ -20,6 +21,8 @@ pub(super) struct Version<S> {
     pub(super) snapshot: S,
     /// Why it is stale.
     pub(super) error: Option<Arc<Error>>,
+    /// The migration that has changed only a part of the rows, if there is one.
+    pub(super) migration: Option<Arc<Error>>,
 }
 
 /// A version, and its difference to the one before; `None` if only its error is new.
@@ -27,6 +30,7 @@ pub(super) type Step<S> = (Version<S>, Option<<S as View>::Changes>);
 
 pub(super) struct Feed<S: View> {
     pub(super) follower: RangeWatcher,
+    pub(super) migrations: Option<Migrations>,
     pub(super) latest: watch::Sender<Version<S>>,
     /// The revision up to which `latest` has all changes.
     pub(super) reached: watch::Sender<Revision>,
@@ -48,7 +52,7 @@ impl<S: View> Feed<S> {
         let mut disconnected = None;
         while let Some(next) = self.follower.next().await {
             let snapshot = self.latest.borrow().snapshot.clone();
-            let changes = match next {
+            let mut changes = match next {
                 Ok(changes) => changes,
                 Err(error) => {
                     disconnected = Some(Arc::new(Error::Store(error)));
@@ -60,19 +64,27 @@ impl<S: View> Feed<S> {
                 disconnected = None;
             }
             let revision = changes.revision;
-            if changes.synced || !changes.events.is_empty() {
+            let is_news = self.migrations.as_mut().is_some_and(|it| it.take_from(&mut changes));
+            if is_news || changes.synced || !changes.events.is_empty() {
                 // The runtime is stopping if this fails.
                 let Ok((snapshot, rows)) = apply(snapshot, changes).await else { return };
-                let error = disconnected.clone().or_else(|| snapshot.undecodable());
+                let error = disconnected
+                    .clone()
+                    .or_else(|| self.migration())
+                    .or_else(|| snapshot.undecodable());
                 self.publish(snapshot, Some(rows), error);
             }
             self.reached.send_replace(revision);
         }
     }
 
+    fn migration(&self) -> Option<Arc<Error>> {
+        self.migrations.as_ref()?.unfinished.clone()
+    }
+
     fn publish(&self, snapshot: S, changes: Option<S::Changes>, error: Option<Arc<Error>>) {
         let number = self.latest.borrow().number + 1;
-        let version = Version { number, snapshot, error };
+        let version = Version { number, snapshot, error, migration: self.migration() };
         self.latest.send_replace(version.clone());
         // This fails if nobody has subscribed.
         let _ = self.steps.send((version, changes));

@@ -1,24 +1,23 @@
 //! The handle of a mirror.
 
 use super::feed::{self, Feed, Step, Version};
+use super::migrations::Migrations;
+use super::pauses::{PROGRESS_INTERVAL, PauseDetector};
 use super::view::View;
 use super::{Stale, Tables, Updates};
+use crate::apply::Registered;
 use crate::{Client, Error, StateMachine};
 use quorate_coordination::RangeWatcher;
 use quorate_coordination::retry::retry;
-use quorate_seams::{Backoff, SharedClock, Task, spawn, timeout};
+use quorate_seams::{SharedClock, Task, spawn, timeout};
 use quorate_store::{ProgressRequester, RangeRequest, SharedStore};
 use quorate_types::Revision;
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::{broadcast, watch};
 
 /// How many commands a subscriber may lag before it gets them as one difference.
 const MAX_LAG: usize = 1024;
-/// The pauses between requests for progress. One may be lost, or reach a member that has not applied the revision yet.
-const PROGRESS_INTERVAL: Backoff =
-    Backoff { base: Duration::from_millis(5), limit: Duration::from_secs(1) };
 
 /// A copy of tables in this process, such as a `Mirror<Table<u64, Job>>`. It follows them until the last clone is dropped.
 pub struct Mirror<T: Tables> {
@@ -31,6 +30,7 @@ struct Shared<S: View> {
     clock: SharedClock,
     empty: S,
     progress: ProgressRequester,
+    pauses: Arc<PauseDetector>,
     reached: watch::Receiver<Revision>,
     /// Weak, so that the channel closes when the feed ends.
     steps: broadcast::WeakSender<Step<S>>,
@@ -44,7 +44,7 @@ impl<M: StateMachine> Client<M> {
     /// # Errors
     /// The store failed.
     pub async fn mirror<T: Tables>(&self, tables: T) -> Result<Mirror<T>, Error> {
-        Mirror::start(self.store(), self.clock(), tables.empty(M::NAME)).await
+        Mirror::start(self.store(), self.clock(), self.machine(), tables.empty(M::NAME)).await
     }
 }
 
@@ -54,7 +54,14 @@ impl<T: Tables> Mirror<T> {
     /// # Errors
     /// The mirror is stale. The error has the snapshot, too.
     pub fn snapshot(&self) -> Result<T::Snapshot, Stale<T::Snapshot>> {
-        self.version().into_result()
+        // First, so that the rows are no older than the answer.
+        let is_behind = self.shared.pauses.is_behind();
+        let mut version = self.version();
+        if is_behind && version.error.is_none() {
+            let reason = "this process was paused, and the mirror has not caught up yet";
+            version.error = Some(Arc::new(quorate_store::Error::unavailable(reason).into()));
+        }
+        version.into_result()
     }
 
     /// Waits until a row has changed since this handle last returned from here, or the mirror has become stale or has
@@ -92,9 +99,11 @@ impl<T: Tables> Mirror<T> {
         let mut requests = 0_u32;
         loop {
             let is_reached = *reached.borrow_and_update() >= revision;
-            let Version { snapshot, error, .. } = self.version();
+            let Version { snapshot, error, migration, .. } = self.version();
             if is_reached {
-                return snapshot.undecodable().map_or(Ok(snapshot), |it| Err(Error::Stale(it)));
+                return migration
+                    .or_else(|| snapshot.undecodable())
+                    .map_or(Ok(snapshot), |it| Err(Error::Stale(it)));
             }
             if reached.has_changed().is_err() {
                 return Err(error.map_or_else(feed::stopped, Error::Stale));
@@ -119,28 +128,51 @@ impl<T: Tables> Mirror<T> {
     async fn start(
         store: &SharedStore,
         clock: &SharedClock,
+        machine: &Arc<Registered>,
         empty: T::Snapshot,
     ) -> Result<Self, Error> {
         let progress = ProgressRequester::new();
-        let mut ranges = empty.ranges().into_iter();
+        let mut migrations = Migrations::pending(store, machine).await?;
+        let mut ranges =
+            empty.ranges().into_iter().chain(migrations.as_ref().map(Migrations::range));
         let first =
             RangeWatcher::new(Arc::clone(store), ranges.next().expect("a mirror has a table"));
         let mut follower = ranges.fold(first, RangeWatcher::and).with_progress_requester(&progress);
 
-        let listed = follower.next().await.ok_or_else(feed::stopped)??;
+        let mut listed = follower.next().await.ok_or_else(feed::stopped)??;
+        let migration = migrations.as_mut().and_then(|migrations| {
+            migrations.take_from(&mut listed);
+            migrations.unfinished.clone()
+        });
         let reached = watch::Sender::new(listed.revision);
         let (snapshot, _) = feed::apply(empty.clone(), listed).await?;
-        let (publisher, latest) =
-            watch::channel(Version { number: 1, error: snapshot.undecodable(), snapshot });
+        let error = migration.clone().or_else(|| snapshot.undecodable());
+        let (publisher, latest) = watch::channel(Version { number: 1, snapshot, error, migration });
         let steps = broadcast::Sender::new(MAX_LAG);
+        let pauses = Arc::new(PauseDetector::new(Arc::clone(clock)));
+        let detect_pauses = {
+            let pauses = Arc::clone(&pauses);
+            let store = Arc::clone(store);
+            let progress = progress.clone();
+            let reached = reached.subscribe();
+            let publisher = publisher.clone();
+            async move { pauses.run(&store, &progress, reached, || publisher.send_modify(|_| {})).await }
+        };
         let shared = Shared {
+            pauses,
             store: Arc::clone(store),
             clock: Arc::clone(clock),
             empty,
             progress,
             reached: reached.subscribe(),
             steps: steps.downgrade(),
-            _feed: spawn(Feed { follower, latest: publisher, reached, steps }.run()),
+            _feed: spawn(async move {
+                tokio::select! {
+                    biased;
+                    () = Feed { follower, migrations, latest: publisher, reached, steps }.run() => {}
+                    () = detect_pauses => {}
+                }
+            }),
         };
         Ok(Self { shared: Arc::new(shared), latest })
     }

@@ -5,6 +5,8 @@
 mod feed;
 mod handle;
 mod index;
+mod migrations;
+mod pauses;
 mod snapshot;
 mod sorted_entries;
 mod stale;

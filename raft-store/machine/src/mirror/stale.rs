@@ -4,7 +4,8 @@ use crate::Error;
 use std::fmt;
 use std::sync::Arc;
 
-/// A mirror cannot follow its tables: it has no contact with a leader, or cannot decode a row.
+/// A mirror cannot follow its tables: it has no contact with a leader, its process was paused, a migration is unfinished,
+/// or it cannot decode a row.
 #[derive(Clone)]
 pub struct Stale<S> {
     pub(super) last: S,

@@ -51,7 +51,7 @@ impl<T: Tables> Updates<T> {
         empty: T::Snapshot,
         steps: Option<Receiver<Step<T::Snapshot>>>,
     ) -> Self {
-        let base = Version { number: 0, snapshot: empty, error: None };
+        let base = Version { number: 0, snapshot: empty, error: None, migration: None };
         Self { first: Some(mirror.version()), mirror, steps, reported: 0, base }
     }
 

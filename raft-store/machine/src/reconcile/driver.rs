@@ -8,6 +8,7 @@ use crate::{Error, StateMachine};
 use futures::FutureExt;
 use quorate_codec::Key;
 use quorate_coordination::while_leading;
+use quorate_metrics::printable;
 use quorate_seams::{Backoff, Task};
 use quorate_types::{Revision, Term};
 use quorate_workqueue::{
@@ -172,9 +173,9 @@ fn is_election(error: &Error) -> bool {
 }
 
 fn log_interruption(reconciler: &str, error: &Error) {
-    if is_election(error) {
-        tracing::debug!(reconciler, %error, "leading, but the store does not respond");
+    if is_election(error) || matches!(error, Error::NotReady { .. }) {
+        tracing::debug!(reconciler, %error, "leading, but the tables are not available yet");
     } else {
-        tracing::warn!(reconciler, %error, "cannot follow the reconciler's tables, trying again");
+        tracing::warn!(reconciler, error = %printable(error), "cannot follow the reconciler's tables, trying again");
     }
 }

@@ -101,6 +101,7 @@ impl<Value> fmt::Debug for Migration<Value> {
 
 impl DeclaredMigration {
     pub(crate) fn visit(&self, draft: &Draft<'_>, key: &[u8], row: &[u8]) -> Result<(), Outcome> {
+        draft.mark_as_mending();
         (self.visit)(&self.rows, draft, key, row)
     }
 

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use quorate_codec::{Key, tagged, unknown_fields};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// A table with one of its types. A migration may declare another one for the same table.
 pub(crate) struct JsonTable {
@@ -54,9 +55,11 @@ impl JsonTable {
     pub(crate) fn is_exact(&self, stored: &[u8]) -> bool {
         let Ok(shown) = self.show_row(stored) else { return false };
         let as_stored = tagged_or_plain(self.name, stored);
-        as_stored
-            .zip(serde_json::from_str(&shown).ok())
-            .is_none_or(|(stored, shown): (Value, Value)| dropped_field(&stored, &shown).is_none())
+        as_stored.zip(serde_json::from_str(&shown).ok()).is_none_or(
+            |(stored, shown): (Value, Value)| {
+                omissions(&stored, &shown).iter().all(|it| is_empty(it.value))
+            },
+        )
     }
 
     /// The row that replaces `old`. It keeps the fields that this release does not know, unless they are `removed`.
@@ -67,10 +70,24 @@ impl JsonTable {
         removed: &[&str],
     ) -> Result<Vec<u8>, String> {
         let new = self.codec.parse_row(json)?;
-        let given = serde_json::from_str(json).map_err(text)?;
+        let given: Value = serde_json::from_str(json).map_err(text)?;
         let taken = serde_json::from_str(&self.show_row(&new)?).map_err(text)?;
-        if let Some(field) = dropped_field(&given, &taken) {
-            return Err(format!("its type has no field `{field}`"));
+        // A type may leave out an empty field that it knows. It does not know a field if any value gives the same row.
+        let is_ignored = |omitted: &Omission<'_>| {
+            let mut other = given.clone();
+            other
+                .pointer_mut(&omitted.pointer)
+                .into_iter()
+                .for_each(|value| *value = json!([{ "": [] }]));
+            self.codec.parse_row(&other.to_string()).is_ok_and(|row| row == new)
+        };
+        let mut tried = BTreeSet::new();
+        for omitted in omissions(&given, &taken) {
+            if !is_empty(omitted.value)
+                || (tried.insert((omitted.name, omitted.context.clone())) && is_ignored(&omitted))
+            {
+                return Err(format!("its type has no field `{}`", omitted.name));
+            }
         }
         self.codec.keep_unknown(old, new, removed)
     }
@@ -114,21 +131,45 @@ fn tagged_or_plain(table: &str, stored: &[u8]) -> Option<Value> {
     quorate_codec::from_slice(stored).ok()
 }
 
-/// A field of `given` that `taken` lacks, as after a typing error. Types may leave out what is empty.
-fn dropped_field<'a>(given: &'a Value, taken: &Value) -> Option<&'a str> {
-    match (given, taken) {
-        (Value::Object(given), Value::Object(taken)) => {
-            given.iter().find_map(|(name, value)| match taken.get(name) {
-                Some(other) => dropped_field(value, other),
-                None if is_empty(value) => None,
-                None => Some(name.as_str()),
-            })
+/// A field that a type has not written again after reading it.
+struct Omission<'a> {
+    name: &'a str,
+    value: &'a Value,
+    /// As in RFC 6901.
+    pointer: String,
+    /// The path of its object without positions in lists, and the fields that this object has kept. The items of a list
+    /// that agree in this count as one type.
+    context: String,
+}
+
+/// The fields of `given` that `taken` lacks, as after a typing error.
+fn omissions<'a>(given: &'a Value, taken: &Value) -> Vec<Omission<'a>> {
+    let mut found = Vec::new();
+    let mut pending = vec![(given, taken, String::new(), String::new())];
+    while let Some((given, taken, pointer, path)) = pending.pop() {
+        match (given, taken) {
+            (Value::Object(given), Value::Object(taken)) => {
+                for (name, value) in given {
+                    let pointer =
+                        format!("{pointer}/{}", name.replace('~', "~0").replace('/', "~1"));
+                    if let Some(other) = taken.get(name) {
+                        pending.push((value, other, pointer, format!("{path}/{name}")));
+                    } else {
+                        let context = format!("{path} {:?}", Vec::from_iter(taken.keys()));
+                        found.push(Omission { name, value, pointer, context });
+                    }
+                }
+            }
+            (Value::Array(given), Value::Array(taken)) if given.len() == taken.len() => {
+                let items = given.iter().zip(taken).enumerate();
+                pending.extend(items.map(|(at, (given, taken))| {
+                    (given, taken, format!("{pointer}/{at}"), path.clone())
+                }));
+            }
+            _ => {}
         }
-        (Value::Array(given), Value::Array(taken)) if given.len() == taken.len() => {
-            given.iter().zip(taken).find_map(|(given, taken)| dropped_field(given, taken))
-        }
-        _ => None,
     }
+    found
 }
 
 fn is_empty(value: &Value) -> bool {
@@ -144,4 +185,40 @@ fn is_empty(value: &Value) -> bool {
 
 fn text(error: impl ToString) -> String {
     error.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde::Deserialize;
+
+    #[derive(Serialize, Deserialize)]
+    struct Account {
+        limit: Option<u64>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        cards: Vec<Card>,
+    }
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Card {
+        Debit {
+            #[serde(default, skip_serializing_if = "String::is_empty")]
+            note: String,
+        },
+    }
+
+    #[test]
+    fn a_misspelt_field_is_refused_whatever_its_value_is() {
+        let table = JsonTable::new(&Keys::of("bank"), Table::<u32, Account>::new("accounts"));
+        let parse = |json: &str| table.parse_row(json, b"", &[]).map(drop);
+        for value in ["0", "false", "\"\"", "null", "[]", "7"] {
+            let top = format!(r#"{{"limt": {value}}}"#);
+            assert_eq!(parse(&top), Err("its type has no field `limt`".to_owned()));
+            let nested = format!(r#"{{"cards": [{{"type": "Debit", "a/b": {value}}}]}}"#);
+            assert_eq!(parse(&nested), Err("its type has no field `a/b`".to_owned()));
+        }
+        assert_eq!(parse(r#"{"limit": 0, "cards": []}"#), Ok(()));
+        assert_eq!(parse(r#"{"cards": [{"type": "Debit", "note": ""}]}"#), Ok(()));
+    }
 }

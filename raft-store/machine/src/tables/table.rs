@@ -101,12 +101,11 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
 
     /// The failure for a row that cannot be encoded or decoded.
     pub(crate) fn invalid(self, rows: &Keyspace, key: &[u8], error: &serde_json::Error) -> Outcome {
-        if self.is_map() {
-            let key = String::from_utf8_lossy(key);
-            return Outcome::refused(format!("invalid value of {key:?}: {error}"));
-        }
-        let key = rows.describe::<K>(key);
-        let reason = format!("invalid row {key} of the table {:?}: {error}", self.name);
+        let reason = if self.is_map() {
+            format!("invalid value of {:?}: {error}", String::from_utf8_lossy(key))
+        } else {
+            format!("invalid row {} of the table {:?}: {error}", rows.describe::<K>(key), self.name)
+        };
         if reason.ends_with(quorate_codec::unstable::TOO_DEEP) {
             Outcome::new(Kind::InvalidInput, reason)
         } else {

@@ -41,6 +41,9 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
     /// Inserts or replaces a row, and updates the table's indexes. If the command has read the row that it replaces, the
     /// fields that `V` does not know are kept; see [`crate::Schema::removed_fields`].
     pub fn insert(&self, key: &(impl AsKey<K> + ?Sized), row: &V) {
+        if !self.draft.admit_write() {
+            return;
+        }
         if self.draft.check(self.draft.check_keys(self.table, Access::Insert)).is_some()
             && let Some(encoded) = self.draft.check(self.keyspace.encode_checked(&key.to_owned()))
             && let key = self.keyspace.locate(self.draft, key, encoded)
@@ -50,7 +53,7 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
         {
             self.draft.write_row(self.table.name(), key, Some(row));
         } else {
-            self.draft.count_failed_insert();
+            self.draft.count_failed_write();
         }
     }
 

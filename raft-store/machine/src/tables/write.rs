@@ -1,10 +1,11 @@
 //! Writes a row together with its index entries.
 //!
-//! Invariant: an index has the entries of exactly those rows that the catalog says it covers.
+//! Invariants: an index has the entries of exactly those rows that the catalog says it covers. Until a unique index covers
+//! all rows, only migrations and commands that mend a stuck row give a row a new key in that index.
 
 use super::{IndexId, StoredRow};
 use crate::draft::Draft;
-use crate::schema::{DeclaredCascade, DeclaredIndex};
+use crate::schema::{DeclaredCascade, DeclaredIndex, Phase};
 use crate::source::Source;
 use crate::wire::{Kind, Outcome};
 use bytes::Bytes;
@@ -25,7 +26,9 @@ impl<'a> Draft<'a> {
         let mut pending = vec![(table, key)];
         // Rows may share a child, or form a cycle.
         let mut seen = BTreeSet::new();
-        while let Some((table, key)) = pending.pop() {
+        while let Some((table, key)) = pending.pop()
+            && self.admit_write()
+        {
             for cascade in self.machine.schema.cascades.iter().filter(|it| it.parent == table) {
                 for child in self.check(self.children(cascade, &key)).unwrap_or_default() {
                     if seen.insert(child.clone()) {
@@ -53,15 +56,24 @@ impl<'a> Draft<'a> {
         let old = LazyCell::new(|| self.overlay.get(&key));
         let old = LazyCell::new(|| old.as_deref().map(StoredRow::new));
         let new = row.as_deref().map(StoredRow::new);
-        for index in &self.machine.schema.indexes {
-            if index.id.table == table
-                && catalog.covers(index, &key)
+        for index in self.machine.schema.indexes.iter().filter(|index| index.id.table == table) {
+            if index.is_unique
+                && index.versions.contains(&self.version)
+                && self.overlay.runs_on_leader()
+                && catalog.phase(index) != Some(&Phase::Done)
+                && new.as_ref().is_some_and(|new| gains_entry(index, &key, old.as_ref(), new))
+                && let Err(unfinished) = catalog.check_index(index, self.version)
+            {
+                self.note_unchecked_key(unfinished);
+            }
+            if catalog.covers(index, &key)
                 && self.update_index(index, &key, old.as_ref(), new.as_ref()).is_some()
             {
                 self.fail(Outcome::new(Kind::Duplicate, index.path.clone()));
             }
         }
         if catalog.is_stuck_at(&key) {
+            self.mark_as_mending();
             self.update_catalog(|catalog| catalog.resume_at(&key));
         }
         self.overlay.write(key.clone(), row.clone());
@@ -106,4 +118,15 @@ impl<'a> Draft<'a> {
             entries.filter(|(_, value)| *value == wanted).map(|(entry, _)| entry).collect()
         })
     }
+}
+
+/// Whether the new value of a row has a key in an index that its old value has not.
+fn gains_entry(
+    index: &DeclaredIndex,
+    key: &[u8],
+    old: Option<&StoredRow<'_>>,
+    new: &StoredRow<'_>,
+) -> bool {
+    let entries = |row: &StoredRow<'_>| index.entry_keys(key, row).unwrap_or_default();
+    !entries(new).is_subset(&old.map(entries).unwrap_or_default())
 }

@@ -1,8 +1,8 @@
 //! The commands of one process that wait for the same keys to change.
 //!
-//! Invariants: at most one command of a queue is awake. A rejection also counts for the commands that
-//! were rejected after the same reads with the same results, so a job that has come and gone wakes
-//! no more of them.
+//! Invariants: at most one command of a queue has the turn, and only for a limited time, because its
+//! caller may have stopped polling it. A rejection also counts for the commands that were rejected
+//! after the same reads with the same results, so a job that has come and gone wakes no more of them.
 
 use super::reads::{Blocked, Interest};
 use bytes::Bytes;
@@ -18,6 +18,11 @@ use tokio::sync::Notify;
 
 /// How often commands are tried that have read the time, or whose watch has failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often a turn is checked. One that has not been taken passes on at its second check.
+const TURN_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// After this many checks a turn passes on, although its attempt has begun.
+const MAX_TURN_CHECKS: u32 = 20;
 
 /// The queues of one machine.
 #[derive(Clone, Default)]
@@ -46,8 +51,15 @@ struct Waiters {
     /// By their tickets, which are in the order of arrival.
     by_ticket: BTreeMap<u64, Waiter>,
     next_ticket: u64,
-    /// The ticket of the command that is being tried.
-    awake: Option<u64>,
+    turn: Option<Turn>,
+    turn_began: Arc<Notify>,
+}
+
+/// The right of one command to be tried.
+struct Turn {
+    ticket: u64,
+    is_taken: bool,
+    checks: u32,
 }
 
 struct Waiter {
@@ -58,6 +70,8 @@ struct Waiter {
     rejected: Revision,
     /// Whether it has to be tried even though no key has changed.
     is_due: bool,
+    /// Whether it has lost a turn. It gets no other until it has been tried.
+    is_late: bool,
     wake: Arc<Notify>,
 }
 
@@ -99,6 +113,7 @@ impl WaitQueues {
             digest: blocked.digest.clone(),
             rejected,
             is_due: false,
+            is_late: false,
             wake: Arc::default(),
         })
     }
@@ -109,13 +124,14 @@ impl WaitQueues {
         let waiter = {
             let waiters = queue.waiters.lock();
             // While a queue is being worked off, a newcomer would only wait for its turn.
-            if waiters.awake.is_some() {
+            if waiters.turn.is_some() {
                 return None;
             }
             let equal = waiters.by_ticket.values().find(|waiter| waiter.command == command)?;
             Waiter {
                 command: command.clone(),
                 digest: equal.digest.clone(),
+                is_late: false,
                 wake: Arc::default(),
                 ..*equal
             }
@@ -155,6 +171,9 @@ impl Place {
     /// Waits until the command is to be tried again.
     pub(super) async fn turn(&self) {
         self.wake.notified().await;
+        if let Some(turn) = &mut self.queue.waiters.lock().turn {
+            turn.is_taken |= turn.ticket == self.ticket;
+        }
     }
 
     /// Ends the turn after another rejection. `None` if the command now belongs in another queue.
@@ -173,8 +192,8 @@ impl Place {
                 waiter.rejected = waiter.rejected.max(rejected);
             }
         }
-        waiters.awake = None;
-        waiters.wake_next();
+        waiters.by_ticket.entry(self.ticket).and_modify(|waiter| waiter.is_late = false);
+        waiters.end_turn(self.ticket);
         drop(waiters);
         Some(self)
     }
@@ -184,10 +203,7 @@ impl Drop for Place {
     fn drop(&mut self) {
         let mut waiters = self.queue.waiters.lock();
         let Some(Waiter { command, .. }) = waiters.by_ticket.remove(&self.ticket) else { return };
-        if waiters.awake == Some(self.ticket) {
-            waiters.awake = None;
-            waiters.wake_next();
-        }
+        waiters.end_turn(self.ticket);
         let was_last = waiters.by_ticket.values().all(|waiter| waiter.command != command);
         drop(waiters);
         if was_last {
@@ -198,18 +214,43 @@ impl Drop for Place {
 
 impl Waiters {
     fn new(changed: Revision) -> Self {
-        Self { changed, by_ticket: BTreeMap::new(), next_ticket: 0, awake: None }
+        Self {
+            changed,
+            by_ticket: BTreeMap::new(),
+            next_ticket: 0,
+            turn: None,
+            turn_began: Arc::default(),
+        }
     }
 
-    /// Wakes the first command that may no longer be rejected, unless one is awake.
+    /// Wakes the first command that may no longer be rejected, unless one has the turn.
     fn wake_next(&mut self) {
-        if self.awake.is_none()
-            && let Some((ticket, waiter)) =
-                self.by_ticket.iter().find(|(_, it)| it.is_due || it.rejected < self.changed)
+        let is_next =
+            |waiter: &Waiter| !waiter.is_late && (waiter.is_due || waiter.rejected < self.changed);
+        if self.turn.is_none()
+            && let Some((&ticket, waiter)) = self.by_ticket.iter().find(|(_, it)| is_next(it))
         {
-            self.awake = Some(*ticket);
             waiter.wake.notify_one();
+            self.turn = Some(Turn { ticket, is_taken: false, checks: 0 });
+            self.turn_began.notify_one();
         }
+    }
+
+    fn end_turn(&mut self, ticket: u64) {
+        self.turn.take_if(|turn| turn.ticket == ticket);
+        self.wake_next();
+    }
+
+    /// Passes the turn on if it has lasted too long. Returns whether any command has the turn.
+    fn check_turn(&mut self) -> bool {
+        let Some(turn) = &mut self.turn else { return false };
+        turn.checks += 1;
+        if turn.checks > if turn.is_taken { MAX_TURN_CHECKS } else { 1 } {
+            let ticket = turn.ticket;
+            self.by_ticket.entry(ticket).and_modify(|waiter| waiter.is_late = true);
+            self.end_turn(ticket);
+        }
+        self.turn.is_some()
     }
 
     fn note_change(&mut self, revision: Revision) {
@@ -235,7 +276,17 @@ struct Watch {
 
 impl Watch {
     async fn run(self, after: Revision) {
-        futures::join!(self.follow_keys(after), self.follow_time());
+        futures::join!(self.follow_keys(after), self.follow_time(), self.limit_turns());
+    }
+
+    async fn limit_turns(&self) {
+        let began = Arc::clone(&self.waiters.lock().turn_began);
+        loop {
+            self.clock.sleep(TURN_CHECK_INTERVAL).await;
+            if !self.waiters.lock().check_turn() {
+                began.notified().await;
+            }
+        }
     }
 
     async fn follow_keys(&self, mut after: Revision) {

@@ -21,6 +21,7 @@ mod releases;
 mod replay;
 mod replication;
 mod shop;
+mod stale_mirrors;
 mod tables;
 mod upgrade;
 mod waiting;

@@ -155,3 +155,19 @@ async fn a_claim_whose_answer_is_lost_takes_one_job() {
     assert_eq!(client.execute_waiting(Command::Claim(1), Duration::MAX).await.unwrap(), Ok(1));
     assert_eq!(client.table(JOBS).all().count().await.unwrap(), 1);
 }
+
+#[tokio::test]
+async fn a_command_that_nobody_polls_holds_up_no_other() {
+    let queue = Queue::default();
+    let client = start(&memory(), queue.clone()).await;
+    add(&client, &[0]).await;
+    client.execute(Command::Claim(0)).await.unwrap().unwrap();
+    let mut neglected = Box::pin(client.execute_waiting(Command::Claim(8), Duration::MAX));
+    assert!(futures::poll!(&mut neglected).is_pending());
+    let worker = queue.wait(&client, 9).await;
+
+    add(&client, &[1]).await;
+    assert_eq!(claimed(worker).await, 2);
+    add(&client, &[1]).await;
+    assert_eq!(soon(neglected).await.unwrap(), Ok(3));
+}

@@ -22,32 +22,43 @@ pub use tree::Tree;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tape::Tape;
+pub(crate) use tape::Tape;
 
 /// The same bytes as from `serde_json`, if they are read back as this value.
 ///
 /// # Errors
 /// The first field that cannot be written, cannot be read, or would be read as another value.
 pub fn to_vec<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, Error> {
+    let written = Tape::of(value);
+    check_depth(&written)?;
     let mut json = Vec::with_capacity(128);
     serde_json::to_writer(&mut json, value).map_err(|error| Error::encode(&json, &error))?;
     let read: T = serde_json::from_slice(&json).map_err(|error| Error::decode(&json, &error))?;
-    check_read_back(value, &read, json.len())?;
+    check_read_as(&written?, &read)?;
     Ok(json)
 }
 
-/// Compares a value with what was decoded from its encoding, in any format. `bytes` is the size of that encoding.
+/// Fails if a value was too deep to be recorded, so that no encoder may recurse into it. Other errors are left to the
+/// encoder, whose messages are better.
+pub(crate) fn check_depth(written: &Result<Tape, Error>) -> Result<(), Error> {
+    match written {
+        Err(error) if error.message == crate::value::TOO_DEEP => Err(error.clone()),
+        _ => Ok(()),
+    }
+}
+
+/// Compares a value with what was decoded from its encoding, in any format.
 ///
 /// # Errors
 /// The first field that differs.
-pub(crate) fn check_read_back<T: Serialize>(
-    value: &T,
-    read: &T,
-    bytes: usize,
-) -> Result<(), Error> {
-    let written = Tape::sized(value, bytes)?;
-    let read = Tape::sized(read, bytes)?;
-    if written != read {
+pub(crate) fn check_read_back<T: Serialize>(value: &T, read: &T) -> Result<(), Error> {
+    check_read_as(&Tape::of(value)?, read)
+}
+
+/// As [`check_read_back`], for a value that is already recorded.
+pub(crate) fn check_read_as<T: Serialize>(written: &Tape, read: &T) -> Result<(), Error> {
+    let read = Tape::sized(read, written.len())?;
+    if *written != read {
         written.to_tree().check_read_as(&read.to_tree())?;
     }
     Ok(())

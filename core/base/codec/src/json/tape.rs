@@ -5,6 +5,7 @@
 
 use crate::json::byte::Byte;
 use crate::json::{Error, ErrorKind, Tree};
+use crate::value::TOO_DEEP;
 use serde::ser::{self, Serialize, Serializer};
 use std::any::type_name;
 
@@ -26,11 +27,20 @@ pub(crate) const MAP: u8 = 11;
 /// No container: a [`LIST`] of `u8` with the items as payload, since a record for each would be slow.
 const BYTE_LIST: u8 = u8::MAX;
 
+/// The most containers within one another. Each format allows fewer; this limit only protects the stack of the encoders.
+const MAX_DEPTH: usize = 1024;
+/// The initial capacity if the size of a value is unknown.
+const USUAL_BYTES: usize = 256;
+
 type Result<T = (), E = serde_json::Error> = std::result::Result<T, E>;
 type Name = &'static str;
 
 #[derive(PartialEq)]
-pub(crate) struct Tape(Vec<u8>);
+pub(crate) struct Tape {
+    records: Vec<u8>,
+    /// How many containers are open.
+    depth: usize,
+}
 
 impl Tape {
     pub(crate) fn of<T: Serialize + ?Sized>(value: &T) -> Result<Self, Error> {
@@ -39,9 +49,12 @@ impl Tape {
 
     /// The tape of a value whose JSON has this length, for which it reserves room.
     pub(crate) fn sized<T: Serialize + ?Sized>(value: &T, bytes: usize) -> Result<Self, Error> {
-        let mut tape = Self(Vec::with_capacity(bytes + 256));
+        let mut tape = Self { records: Vec::with_capacity(bytes + USUAL_BYTES), depth: 0 };
         match value.serialize(&mut tape) {
             Ok(()) => Ok(tape),
+            Err(_) if tape.depth > MAX_DEPTH => {
+                Err(Error::new(ErrorKind::Encode, &[], TOO_DEEP.to_owned()))
+            }
             Err(error) => Err(Error::new(
                 ErrorKind::Encode,
                 &tape.to_tree().steps_to_gap(),
@@ -50,38 +63,48 @@ impl Tape {
         }
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.records.len()
+    }
+
     pub(crate) fn to_tree(&self) -> Tree {
-        read(&mut self.0.as_slice()).unwrap_or_default()
+        read(&mut self.records.as_slice()).unwrap_or_default()
     }
 
     fn record(&mut self, tag: u8, payload: &[u8]) -> Result {
         let length = u32::try_from(payload.len()).map_err(ser::Error::custom)?;
-        self.0.push(tag);
-        self.0.extend_from_slice(&length.to_le_bytes());
-        self.0.extend_from_slice(payload);
+        self.records.push(tag);
+        self.records.extend_from_slice(&length.to_le_bytes());
+        self.records.extend_from_slice(payload);
         Ok(())
     }
 
     fn open(&mut self, tag: u8, name: Name) -> Result<&mut Self> {
+        self.depth += 1;
+        if self.depth > MAX_DEPTH {
+            return Err(ser::Error::custom(TOO_DEEP));
+        }
         self.record(tag, name.as_bytes())?;
         Ok(self)
     }
 
     fn byte_list(&mut self, items: impl Iterator<Item: Serialize>) -> Result {
         self.record(BYTE_LIST, &[])?;
-        let start = self.0.len();
-        self.0.extend(items.map(|item| item.serialize(Byte).unwrap_or_default()));
-        let length = u32::try_from(self.0.len() - start).map_err(ser::Error::custom)?;
-        self.0[start - 4..start].copy_from_slice(&length.to_le_bytes());
+        let start = self.records.len();
+        self.records.extend(items.map(|item| item.serialize(Byte).unwrap_or_default()));
+        let length = u32::try_from(self.records.len() - start).map_err(ser::Error::custom)?;
+        self.records[start - 4..start].copy_from_slice(&length.to_le_bytes());
         Ok(())
     }
 
     fn open_variant(&mut self, name: Name, variant: Name) -> Result<&mut Self> {
-        self.open(MAP, name)?.open(TEXT, variant)
+        self.open(MAP, name)?.record(TEXT, variant.as_bytes())?;
+        Ok(self)
     }
 
     fn close(&mut self, levels: usize) -> Result {
-        self.0.resize(self.0.len() + levels, END);
+        self.depth -= levels;
+        self.records.resize(self.records.len() + levels, END);
         Ok(())
     }
 }
@@ -272,8 +295,8 @@ mod tests {
     #[test]
     fn bytes_take_one_record_and_are_a_list_all_the_same() {
         let bytes = vec![7_u8; 1000];
-        assert_eq!(super::Tape::of(&bytes).unwrap().0.len(), 1005);
+        assert_eq!(super::Tape::of(&bytes).unwrap().len(), 1005);
         assert_eq!(Tree::of(&(vec![1_u8, 200], 3)).unwrap().to_value(), json!([[1, 200], 3]));
-        assert_eq!(check_read_back(&vec![1_u8, 2], &vec![1, 3], 0).unwrap_err().path, "[1]");
+        assert_eq!(check_read_back(&vec![1_u8, 2], &vec![1, 3]).unwrap_err().path, "[1]");
     }
 }

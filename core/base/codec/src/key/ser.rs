@@ -8,30 +8,48 @@ use std::any::type_name;
 type Result<T = ()> = std::result::Result<T, Error>;
 type Name = &'static str;
 
-pub(super) struct Encoder<'a>(pub(super) &'a mut Vec<u8>);
+/// The most parts of a key within one another.
+const MAX_DEPTH: usize = 256;
 
-impl Encoder<'_> {
+pub(super) struct Encoder<'a> {
+    bytes: &'a mut Vec<u8>,
+    depth: usize,
+}
+
+impl<'a> Encoder<'a> {
+    pub(super) fn new(bytes: &'a mut Vec<u8>) -> Self {
+        Self { bytes, depth: 0 }
+    }
+
     pub(super) fn field<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         // `Reverse` serializes as its content, so it would silently sort the wrong way. Only its name gives it away.
         if type_name::<T>().starts_with("core::cmp::Reverse<") {
             return Err(Error::encode("a key cannot have a `Reverse`: use `Descending`"));
         }
-        value.serialize(self)
+        if self.depth == MAX_DEPTH {
+            return Err(Error::encode(format_args!(
+                "a key cannot have more than {MAX_DEPTH} levels of nesting"
+            )));
+        }
+        self.depth += 1;
+        value.serialize(&mut *self)?;
+        self.depth -= 1;
+        Ok(())
     }
 
     pub(super) fn escaped(&mut self, bytes: &[u8]) {
-        self.0.reserve(bytes.len() + 1);
+        self.bytes.reserve(bytes.len() + 1);
         for &byte in bytes {
             if byte <= ESCAPE {
-                self.0.push(ESCAPE);
+                self.bytes.push(ESCAPE);
             }
-            self.0.push(byte);
+            self.bytes.push(byte);
         }
     }
 
     fn variant(&mut self, index: u32) -> Result<&mut Self> {
         let too_many = |_| Error::encode("an enum in a key can have at most 256 variants");
-        self.0.push(u8::try_from(index).map_err(too_many)?);
+        self.bytes.push(u8::try_from(index).map_err(too_many)?);
         Ok(self)
     }
 }
@@ -39,7 +57,7 @@ impl Encoder<'_> {
 macro_rules! integers {
     ($($method:ident $type:ty),*) => { $(
         fn $method(self, number: $type) -> Result {
-            self.0.extend_from_slice(&(number ^ <$type>::MIN).to_be_bytes());
+            self.bytes.extend_from_slice(&(number ^ <$type>::MIN).to_be_bytes());
             Ok(())
         }
     )* };
@@ -111,10 +129,10 @@ impl Serializer for &mut Encoder<'_> {
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: Name, value: &T) -> Result {
-        let start = self.0.len();
+        let start = self.bytes.len();
         self.field(value)?;
         if name == DESCENDING {
-            for byte in &mut self.0[start..] {
+            for byte in &mut self.bytes[start..] {
                 *byte = !*byte;
             }
         }
@@ -165,10 +183,10 @@ impl ser::SerializeSeq for &mut Encoder<'_> {
     type Error = Error;
 
     fn serialize_element<T: Serialize + ?Sized>(&mut self, item: &T) -> Result {
-        let start = self.0.len();
+        let start = self.bytes.len();
         self.field(item)?;
-        if self.0.get(start).is_none_or(|first| *first <= ESCAPE) {
-            self.0.insert(start, ESCAPE);
+        if self.bytes.get(start).is_none_or(|first| *first <= ESCAPE) {
+            self.bytes.insert(start, ESCAPE);
         }
         Ok(())
     }

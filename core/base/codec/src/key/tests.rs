@@ -66,3 +66,15 @@ fn keys_that_would_not_sort_or_come_back_are_refused() {
     assert!(to_vec(&(1, Reverse(2))).unwrap_err().to_string().contains("Descending"));
     assert_eq!(to_vec_checked(&Partial(1, 2)).unwrap_err().kind(), ErrorKind::Altered);
 }
+
+#[test]
+fn a_deep_key_is_refused_before_it_overflows_the_stack() {
+    struct Deep(u32);
+    impl serde::Serialize for Deep {
+        fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+            self.0.checked_sub(1).map(Self).serialize(serializer)
+        }
+    }
+    assert_eq!(super::to_vec(&Deep(3)).unwrap(), [1, 1, 1, 0]);
+    assert!(super::to_vec(&Deep(1_000_000)).unwrap_err().to_string().contains("nesting"));
+}

@@ -57,7 +57,7 @@ fn to_binary(json: &[u8]) -> Option<Vec<u8>> {
 fn json_of<T: Serialize + DeserializeOwned>(binary: &[u8], value: &T) -> Option<Vec<u8>> {
     let json = serde_json::to_vec(&rmp_serde::from_slice::<Value>(binary).ok()?).ok()?;
     let read: T = serde_json::from_slice(&json).ok()?;
-    crate::json::check_read_back(value, &read, json.len()).ok()?;
+    crate::json::check_read_back(value, &read).ok()?;
     Some(json)
 }
 

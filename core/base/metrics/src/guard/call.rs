@@ -82,7 +82,7 @@ impl<'a> Call<'a> {
             place: format!("{extension} {name} panicked in {method}"),
             message: panic_message(payload).to_owned(),
         };
-        tracing::error!(object, "{panicked}");
+        tracing::error!(object, "{}", crate::printable(&panicked));
         metrics::count_panic((extension, name.to_owned(), method));
         panicked
     }

@@ -2,7 +2,7 @@
 
 use super::head::{self, RequestHead};
 use super::pieces::{self, Splitter};
-use super::{Body, tunnel};
+use super::{Body, grpc, tunnel};
 use crate::calls::route::{Peer, Target};
 use crate::calls::wire::{self, Fields, Kind, Reply, Request, Writer};
 use crate::signal::Signal;
@@ -24,6 +24,9 @@ const INLINE_BYTES: u64 = 64 << 10;
 /// How long the head waits for such a body. A client may hold it back until it has a response.
 const INLINE_WAIT: Duration = Duration::from_millis(20);
 
+/// A shorter wait for the owner is not deducted from the timeout of a gRPC call.
+const NEGLIGIBLE_WAIT: Duration = Duration::from_millis(1);
+
 type Items = BoxStream<'static, Result<Bytes, CallError>>;
 
 /// `limit` is for finding the owner.
@@ -35,6 +38,7 @@ pub(super) async fn forward(
     body: Body,
     upgrade: Option<OnUpgrade>,
 ) -> Result<Response<Body>, CallError> {
+    let arrived = target.instance().clock().now();
     target.instance().endpoint.pace().await;
     let is_small = body.size_hint().upper().is_some_and(|bytes| bytes <= INLINE_BYTES);
     let mut splitter = Splitter::new(body);
@@ -46,13 +50,26 @@ pub(super) async fn forward(
     // The uploads carry either the rest of the body or the upgraded connection.
     let upgrade = if splitter.has_ended() { upgrade } else { None };
     head.can_upgrade = upgrade.is_some();
-    let mut first = Writer::default();
-    head.write(&mut first);
-    first.0.unsplit(inline.0);
+    let encode = |head: &RequestHead| {
+        let mut first = Writer::default();
+        head.write(&mut first);
+        first.0.extend_from_slice(&inline.0);
+        first.finish()
+    };
 
     let id = entropy();
-    let request = Request { id, ..target.request(Kind::Http, name, first.finish()) };
-    let exchange = target.exchange(request, limit).await?;
+    let request = Request { id, ..target.request(Kind::Http, name, encode(&head)) };
+    let timeout = grpc::Timeout::of(&head.parts.headers);
+    let deduct_wait = |request: &mut Request| {
+        let waited = target.instance().clock().now() - arrived;
+        if let Some(timeout) = timeout
+            && waited >= NEGLIGIBLE_WAIT
+        {
+            timeout.write_rest(waited, &mut head.parts.headers);
+            request.body = encode(&head);
+        }
+    };
+    let exchange = target.exchange_with(request, limit, deduct_wait).await?;
     let uploads = Uploads { peer: exchange.peer.clone(), id };
     let dismissal = dismiss_at_stop(
         target.instance().endpoint.relays.is_closing.clone(),
@@ -71,6 +88,7 @@ pub(super) async fn forward(
             drop(spawn_detached(relay(upgrade, body, uploads).map(|()| drop(straggler))));
             return Ok(Response::from_parts(parts, Body::default()));
         }
+        let body = grpc::end_with_status(&parts.headers, body);
         return Ok(Response::from_parts(parts, body));
     }
 
@@ -87,7 +105,8 @@ pub(super) async fn forward(
         let _uploading = &uploading;
         TaskError::from(error)
     });
-    Ok(Response::from_parts(parts, pieces::join(first, rest.boxed())))
+    let body = grpc::end_with_status(&parts.headers, pieces::join(first, rest.boxed()));
+    Ok(Response::from_parts(parts, body))
 }
 
 /// Otherwise a stream without an end would hold up the stop of this instance's server.

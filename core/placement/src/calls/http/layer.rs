@@ -18,6 +18,7 @@ use http::{Extensions, Request, Response};
 use hyper::ext::Protocol;
 use hyper::upgrade::OnUpgrade;
 use quorate_codec::Key;
+use quorate_metrics::printable;
 use quorate_seams::sync::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -215,9 +216,9 @@ impl Shared {
             Ok(guarded(name, self.route(request)).await.unwrap_or_else(|error| {
                 let placement = &*context.name;
                 if error.is_transient() || error.kind() == CallErrorKind::NotFound {
-                    tracing::debug!(placement, layer = name, %error, "a request has no response");
+                    tracing::debug!(placement, layer = name, error = %printable(&error), "a request has no response");
                 } else {
-                    tracing::warn!(placement, layer = name, %error, "a request has no response");
+                    tracing::warn!(placement, layer = name, error = %printable(&error), "a request has no response");
                 }
                 status::respond(&error, is_grpc)
             }))

@@ -5,6 +5,7 @@
 
 mod body;
 mod caller;
+mod grpc;
 mod head;
 mod layer;
 mod owner;

@@ -15,11 +15,12 @@ struct Model {
     rows: BTreeMap<i32, Job>,
     /// Ids lie within this distance of zero.
     spread: u16,
+    gives_names: bool,
 }
 
 impl Model {
     fn new(seed: u64, spread: u16) -> Self {
-        Self { random: SeededRandom::new(seed), rows: BTreeMap::new(), spread }
+        Self { random: SeededRandom::new(seed), rows: BTreeMap::new(), spread, gives_names: true }
     }
 
     fn below(&self, end: u8) -> u8 {
@@ -51,7 +52,7 @@ impl Model {
             let job = Job {
                 queue: self.queue(),
                 priority: [0, 1, 255][usize::from(self.below(3))],
-                name: (self.below(2) == 0).then(|| name.to_string()),
+                name: (self.below(2) == 0 && self.gives_names).then(|| name.to_string()),
                 tags: (0..self.below(3)).map(|_| self.below(3)).collect(),
             };
             (id, (self.below(4) > 0).then_some(job))
@@ -174,8 +175,11 @@ fn an_index_is_exact_or_unreadable_under_writes_and_leaders_that_do_not_know_it(
         bare.execute(model.write(900, false).0).unwrap().unwrap();
         let mut jobs = bare.upgrade(Jobs::<INDEXED>);
         for _ in 0..16 {
+            let is_bare = model.below(8) == 0;
+            // Until the unique index is complete, a write may take names away, but give none.
+            model.gives_names = is_bare || jobs.read(|state| state.has_index(BY_NAME));
             let (command, _) = model.write(20, false);
-            if model.below(8) == 0 {
+            if is_bare {
                 let mut bare = jobs.upgrade(Jobs::<BARE>);
                 bare.execute(command).unwrap().unwrap();
                 jobs = bare.upgrade(Jobs::<INDEXED>);

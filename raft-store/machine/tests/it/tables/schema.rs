@@ -64,6 +64,31 @@ fn a_unique_build_names_two_equal_rows_and_goes_on_once_either_is_gone() {
 }
 
 #[test]
+fn a_unique_index_takes_no_duplicate_while_it_is_built() {
+    let rows = [insert(0..600, &job("a", 0)), insert([600], &named("last"))];
+    let mut jobs = with::<BARE>(rows).upgrade(Jobs::<INDEXED>);
+    for id in [0, 599, 700] {
+        let refused = jobs.execute(insert([id], &named("last")));
+        assert!(matches!(refused, Err(Error::NotReady { .. })), "{id}: {refused:?}");
+    }
+    // These add no key to the index.
+    jobs.execute(insert([600], &named("last"))).unwrap().unwrap();
+    jobs.execute(insert([701], &job("a", 0))).unwrap().unwrap();
+    jobs.settle().unwrap();
+    assert!(matches!(jobs.execute(insert([700], &named("last"))), Err(Error::Duplicate { .. })));
+}
+
+#[test]
+fn a_stuck_unique_build_admits_only_the_writes_that_mend_it() {
+    let mut jobs = with::<BARE>([insert([3, 8], &named("twin"))]).upgrade(Jobs::<INDEXED>);
+    jobs.settle().unwrap_err();
+    assert!(matches!(jobs.execute(insert([9], &named("new"))), Err(Error::Stuck { .. })));
+    jobs.execute(insert([8], &named("renamed"))).unwrap().unwrap();
+    jobs.settle().unwrap();
+    jobs.execute(insert([9], &named("new"))).unwrap().unwrap();
+}
+
+#[test]
 fn a_build_ends_although_rows_are_appended_faster_than_it_runs() {
     let mut jobs = with::<BARE>([insert(0..300, &job("a", 0))]).upgrade(Jobs::<INDEXED>);
     for first in [300, 600] {

@@ -114,7 +114,7 @@ impl LocalStorageLimits {
                 written = written.saturating_add(own);
             }
             if i128::from(written) > limit.units() {
-                tracing::warn!(%pod, message, "evicting pod");
+                tracing::warn!(%pod, reason = message, "evicting pod");
                 let reason = "Evicted".to_owned();
                 self.pods.evict(&pod, Eviction { reason, message, grace_seconds: 0 });
             }

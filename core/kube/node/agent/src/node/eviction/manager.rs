@@ -282,7 +282,7 @@ impl EvictionManager {
             resource.quantity(used),
             resource.quantity(requested)
         );
-        tracing::warn!(pod = %uid, message, "evicting pod");
+        tracing::warn!(pod = %uid, reason = message, "evicting pod");
         self.pods.evict(&uid, Eviction { reason: "Evicted".to_owned(), message, grace_seconds: 0 });
         true
     }
