@@ -106,14 +106,17 @@ impl AgreedRange {
         Ok(())
     }
 
-    /// Moves objects that still have addresses in the previous range, if there are any.
+    /// Moves objects that still have addresses in the previous range, if there are any. A move that began after
+    /// this agreement was read leads to another range, and is left to those who read the agreement later.
     ///
     /// # Errors
     /// As [`renumber`]; calling it again continues.
     pub async fn settle(&self, objects: &Objects) -> Result<(), Error> {
         let store = objects.store();
         let found = store.range(RangeRequest::key(FORMER_KEY)).await?;
-        if let (Some(range), Some(kv)) = (self.range, found.kvs.first()) {
+        if let (Some(range), Some(kv)) = (self.range, found.kvs.first())
+            && kv.mod_revision <= self.revision
+        {
             renumber(objects, parse(FORMER_KEY, &kv.value)?, range).await?;
             let done =
                 Txn::delete(FORMER_KEY).when(Compare::mod_revision(FORMER_KEY, kv.mod_revision));
@@ -172,6 +175,25 @@ mod tests {
         AgreedRange::settle_on(&objects, loopback).await.unwrap();
         assert_eq!(subnet().await, "127.20.1.0/24");
         assert_eq!(AgreedRange::read(&store).await.unwrap().get(), Some(loopback));
+    }
+
+    #[tokio::test]
+    async fn a_member_with_an_outdated_agreement_does_not_end_a_later_move() {
+        let objects = in_memory();
+        let store = objects.store();
+        let read = async || AgreedRange::read(store).await.unwrap();
+        objects
+            .create(with_spec("Node", "a", json!({ "podCIDR": "127.16.1.0/24" })))
+            .await
+            .unwrap();
+        assert!(read().await.replace(store, ClusterRange::new(16)).await.unwrap());
+        let outdated = read().await;
+        assert!(outdated.replace(store, ClusterRange::new(22)).await.unwrap());
+
+        outdated.settle(&objects).await.unwrap();
+        read().await.settle(&objects).await.unwrap();
+        let node = objects.get(&GroupKind::new("", "Node"), &ObjectKey::cluster("a")).await;
+        assert_eq!(node.unwrap().pointer("/spec/podCIDR"), Some(&json!("127.22.1.0/24")));
     }
 
     #[test]
