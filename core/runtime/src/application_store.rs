@@ -8,6 +8,9 @@ const RESERVED: &[u8] = b"/quorate/";
 /// The first key after the reserved ones.
 const AFTER_RESERVED: &[u8] = b"/quorate0";
 
+const REFUSAL: &str =
+    "keys below /quorate/ are reserved for the runtime: write or delete under another prefix";
+
 #[derive(Debug)]
 pub(crate) struct ApplicationStore(SharedStore);
 
@@ -25,11 +28,15 @@ impl quorate_store::wrapper::StoreWrapper for ApplicationStore {
 
     async fn txn(&self, txn: Txn) -> Result<TxnResponse, Error> {
         if writes_reserved_key(&txn) {
-            let reason = "keys below /quorate/ are reserved for the runtime: write or delete under another prefix";
-            return Err(Error::Invalid { reason: reason.to_owned() });
+            return Err(Error::Invalid { reason: REFUSAL.to_owned() });
         }
         self.0.txn(txn).await
     }
+}
+
+/// Whether an error is the refusal of a write to a reserved key.
+pub(crate) fn is_refusal(error: &Error) -> bool {
+    matches!(error, Error::Invalid { reason } if reason == REFUSAL)
 }
 
 fn writes_reserved_key(txn: &Txn) -> bool {

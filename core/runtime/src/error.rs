@@ -124,8 +124,8 @@ impl Error {
     }
 
     /// Whether the request itself is at fault, as with HTTP's status 400: it is too large or cannot be encoded, is invalid for
-    /// [a machine](quorate_machine::Error::is_invalid_input) or [a placement](quorate_placement::Error::is_invalid_input), or has an
-    /// invalid workload.
+    /// [a machine](quorate_machine::Error::is_invalid_input) or [a placement](quorate_placement::Error::is_invalid_input), has an
+    /// invalid workload, or writes a reserved key.
     #[must_use]
     pub fn is_invalid_input(&self) -> bool {
         match self {
@@ -134,7 +134,7 @@ impl Error {
             Self::Call(error) => error.is_invalid_input(),
             Self::Placement(error) => error.is_invalid_input(),
             Self::Coordination(error) => is_invalid_coordination(error),
-            Self::Store(error) => is_too_large(error),
+            Self::Store(error) => is_invalid_request(error),
             _ => false,
         }
     }
@@ -144,14 +144,15 @@ impl Error {
     }
 }
 
-fn is_too_large(error: &quorate_store::Error) -> bool {
+fn is_invalid_request(error: &quorate_store::Error) -> bool {
     use quorate_store::Error::{TooLarge, TooManyOps};
     matches!(error, TooLarge { .. } | TooManyOps { .. })
+        || crate::application_store::is_refusal(error)
 }
 
 fn is_invalid_coordination(error: &quorate_coordination::Error) -> bool {
     match error {
-        quorate_coordination::Error::Store(error) => is_too_large(error),
+        quorate_coordination::Error::Store(error) => is_invalid_request(error),
         quorate_coordination::Error::Encode { .. } => true,
         _ => false,
     }
@@ -180,7 +181,7 @@ pub(crate) fn classify(error: &(dyn StdError + 'static)) -> Option<ErrorClass> {
         class(error.is_transient(), is_invalid_coordination(error))
     } else {
         let error = error.downcast_ref::<quorate_store::Error>()?;
-        class(error.is_transient(), is_too_large(error))
+        class(error.is_transient(), is_invalid_request(error))
     }
 }
 

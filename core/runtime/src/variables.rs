@@ -31,7 +31,7 @@ pub(crate) fn apply<B>(
 
 /// Refuses a text in quotes. Removing them would move the data directory of an instance that has run with them.
 pub(crate) fn unquoted(text: &str) -> Result<&str> {
-    if ['"', '\''].into_iter().any(|quote| text.starts_with(quote) && text.ends_with(quote)) {
+    if text.starts_with(['"', '\'']) {
         return Err(Error::other(
             "has quotes around a value, which files for `--env-file` must not have: remove them",
         ));

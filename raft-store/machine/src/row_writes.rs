@@ -17,7 +17,7 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
     /// # Errors
     /// [`Error::Refused`] if the table is not open, [`Error::Duplicate`], or as [`crate::Client::execute_once`].
     pub async fn insert(&self, key: &(impl AsKey<K> + ?Sized), row: &V) -> Result<(), Error> {
-        self.write(&key.to_owned(), Condition::Any, Some(self.encode(row)?)).await?;
+        self.write(&owned::<M, K>(key)?, Condition::Any, Some(self.encode(row)?)).await?;
         Ok(())
     }
 
@@ -26,7 +26,7 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
     /// # Errors
     /// As [`TableClient::insert`].
     pub async fn remove(&self, key: &(impl AsKey<K> + ?Sized)) -> Result<bool, Error> {
-        Ok(self.write(&key.to_owned(), Condition::Any, None).await?.body() == [1])
+        Ok(self.write(&owned::<M, K>(key)?, Condition::Any, None).await?.body() == [1])
     }
 
     /// Replaces a row by `new` if it is equal to `expected`, and returns whether it was. `None` stands for no row, so
@@ -44,7 +44,7 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
     where
         V: PartialEq,
     {
-        let key = key.to_owned();
+        let key = owned::<M, K>(key)?;
         let new = new.map(|row| self.encode(row)).transpose()?;
         let mut row = new.clone();
         let mut stored = expected.map(|row| self.encode(row)).transpose()?;
@@ -116,6 +116,12 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
             Error::Query { machine: M::NAME, reason }
         })
     }
+}
+
+/// Encodes a key before it clones it, which refuses a key whose depth would overflow the stack.
+fn owned<M: StateMachine, K>(key: &(impl AsKey<K> + ?Sized)) -> Result<K, Error> {
+    quorate_codec::key::to_vec(key).map_err(unencodable::<M>)?;
+    Ok(key.to_owned())
 }
 
 fn unencodable<M: StateMachine>(error: quorate_codec::Error) -> Error {

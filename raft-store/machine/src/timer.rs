@@ -55,7 +55,7 @@ impl<'a, K: Key> TimerHandle<'a, K> {
         if let Some(timer) = self.declared
             && self.draft.admit_write()
             && self.draft.check(timer.keyed.check(self.draft, Access::Insert)).is_some()
-            && let Some(encoded) = self.draft.check(timer.deadlines.encode_checked(&key.to_owned()))
+            && let Some(encoded) = self.draft.check(timer.deadlines.encode_borrowed(key))
         {
             let key = timer.deadlines.locate(self.draft, key, encoded);
             let mut deadline = Timestamp::ceiling(deadline);

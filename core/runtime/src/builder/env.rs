@@ -106,7 +106,8 @@ fn from_variables(environment: &BTreeMap<OsString, OsString>) -> Result<Instance
     let lookup = |name: &str| environment.get(OsStr::new(name)).cloned();
     let (mut builder, found) =
         variables::apply(Instance::builder(DEFAULT_DATA_DIR), VARIABLES, &lookup)?;
-    for name in environment.keys().filter_map(|name| name.to_str()) {
+    let set = environment.iter().filter(|(_, value)| !value.is_empty());
+    for name in set.filter_map(|(name, _)| name.to_str()) {
         if let Some(meant) = near_miss(name).filter(|meant| !found.contains(meant)) {
             let reason = format!(
                 "is not set, but {name} is, which has no meaning: correct or unset that variable"
@@ -121,13 +122,13 @@ fn from_variables(environment: &BTreeMap<OsString, OsString>) -> Result<Instance
     Ok(builder)
 }
 
-/// The variable that an unknown name differs from by a typing error: by one letter, or by two in a long name.
+/// The variable that an unknown name differs from by a typing error: by letter case, and by at most one letter.
 fn near_miss(name: &str) -> Option<&'static str> {
     let mut known = VARIABLES.iter().map(|(known, _)| *known);
     if !name.starts_with("QUORATE_") || known.clone().any(|known| known == name) {
         return None;
     }
-    known.find(|known| strsim::osa_distance(name, known) <= if known.len() < 16 { 1 } else { 2 })
+    known.find(|known| strsim::osa_distance(&name.to_ascii_uppercase(), known) <= 1)
 }
 
 #[cfg(not(feature = "http"))]
@@ -170,6 +171,11 @@ fn devices(builder: InstanceBuilder, text: &str) -> Result<InstanceBuilder> {
         if names.contains('=') {
             return Err(invalid(text, expected));
         }
+        if builder.profile.info.resources.contains_key(resource) {
+            return Err(Error::other(format!(
+                "names {resource:?}, and so does QUORATE_OFFERS: keep one of the two"
+            )));
+        }
         Ok(builder.offer_devices(resource, names.split_whitespace()))
     })
 }
@@ -181,7 +187,7 @@ fn pairs<'t>(text: &'t str, expected: &str) -> Result<BTreeMap<&'t str, &'t str>
         let (key, value) = pair.split_once('=').ok_or_else(|| invalid(pair, expected))?;
         let key = unquoted(key.trim())?;
         if pairs.insert(key, unquoted(value.trim())?).is_some() {
-            return Err(Error::other(format!("names {key:?} twice: expected {expected}")));
+            return Err(Error::other(format!("names {key:?} twice: keep one of the two")));
         }
     }
     Ok(pairs)
@@ -275,7 +281,8 @@ mod tests {
     fn values_that_would_be_misread_are_refused() {
         for (name, value, cause) in [
             ("QUORATE_DATA_DIR", "\"/data\"", "quotes"),
-            ("QUORATE_ZONE", "'eu-1'", "quotes"),
+            ("QUORATE_ZONE", "'eu-1' # a comment", "quotes"),
+            ("QUORATE_Data_Dir", "/data", "QUORATE_DATA_DIR"),
             ("QUORATE_LABELS", "disk=\"ssd\"", "quotes"),
             ("QUORATE_LABELS", "disk=ssd,disk=hdd", "twice"),
             ("QUORATE_OFFERS", "cpu=1,cpu=2", "twice"),
@@ -289,6 +296,8 @@ mod tests {
             let error = read(&[(name, value)]).expect_err(value).to_string();
             assert!(error.contains(name) && error.contains(cause), "{error}");
         }
+        assert!(read(&[("QUORATE_OFFERS", "gpu=5"), ("QUORATE_DEVICES", "gpu=0 1")]).is_err());
+        assert!(read(&[("QUORATE_SEED", ""), ("QUORATE_META_DIR", "/meta")]).is_ok());
         // Kubernetes sets the first for a Service named `quorate`, and the supervisor sets the second.
         assert!(read(&[("QUORATE_PORT", "tcp://a:1"), ("QUORATE_DEVICES_GPU", "0")]).is_ok());
     }

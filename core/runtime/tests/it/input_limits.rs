@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Its `Drop` does not recurse, so only encoding it does.
-#[derive(Debug, Default, Serialize, Deserialize)]
+/// Its `Drop` does not recurse, so only encoding and cloning it do.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct Folder {
     child: Option<Box<Folder>>,
 }
@@ -28,12 +28,14 @@ impl Drop for Folder {
 }
 
 const TREES: Table<u32, Folder> = Table::new("trees");
+const PATHS: Table<Folder, ()> = Table::new("paths");
 const TEXTS: Table<u32, String> = Table::new("texts");
 
 #[derive(Serialize, Deserialize)]
 enum Command {
     Store(Folder),
     StoreNested(u32),
+    StoreBelowNested(u32),
     AnswerNested(u32),
     Fill { rows: u32, bytes: usize },
 }
@@ -54,6 +56,9 @@ impl TableMachine for Files {
         match command {
             Command::Store(folder) => state.table(TREES).insert(&1, &folder),
             Command::StoreNested(depth) => state.table(TREES).insert(&1, &Folder::nested(depth)),
+            Command::StoreBelowNested(depth) => {
+                state.table(PATHS).insert(&Folder::nested(depth), &())
+            }
             Command::AnswerNested(depth) => {
                 state.table(TREES).insert(&1, &Folder::default());
                 return Ok(Folder::nested(depth));
@@ -77,7 +82,11 @@ async fn deep_values_are_refused_wherever_they_are_encoded() {
     let files = instance.machine::<Files>().unwrap();
     let items = instance.placement::<u32, Folder>("items", Policy::new()).await.unwrap();
     for depth in [200, 200_000] {
-        for command in [Command::Store(Folder::nested(depth)), Command::StoreNested(depth)] {
+        for command in [
+            Command::Store(Folder::nested(depth)),
+            Command::StoreNested(depth),
+            Command::StoreBelowNested(depth),
+        ] {
             let error = files.execute(command).await.unwrap_err();
             assert!(error.is_invalid_input(), "{depth}: {error}");
         }

@@ -9,8 +9,9 @@ async fn no_write_reaches_the_keys_of_the_runtime() {
     let instance = Instance::in_memory().machine(Notes).start().await.unwrap();
     write(&instance, 0, "kept").await;
     let pages = instance.map::<u32>("/");
-    let error = pages.insert("quorate/placement/x", &1).await.unwrap_err().to_string();
-    assert!(error.contains("reserved"), "{error}");
+    let error = pages.insert("quorate/placement/x", &1).await.unwrap_err();
+    assert!(error.to_string().contains("reserved"), "{error}");
+    assert!(quorate_runtime::Error::from(error).is_invalid_input());
     pages.remove("quorate/machines/notes/time").await.unwrap_err();
 
     let delete = |range| Op::Delete { range, prev_kv: false };

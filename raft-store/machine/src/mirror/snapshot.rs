@@ -264,5 +264,5 @@ impl<K: Key, V> Layout<K, V> {
 }
 
 fn log_undecodable(error: &Error) {
-    tracing::warn!(error = %quorate_metrics::printable(&error), "a mirror cannot follow a row");
+    tracing::warn!(error = %quorate_metrics::printable(error), "a mirror cannot follow a row");
 }

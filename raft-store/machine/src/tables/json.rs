@@ -72,24 +72,27 @@ impl JsonTable {
         let new = self.codec.parse_row(json)?;
         let given: Value = serde_json::from_str(json).map_err(text)?;
         let taken = serde_json::from_str(&self.show_row(&new)?).map_err(text)?;
-        // A type may leave out an empty field that it knows. It does not know a field if any value gives the same row.
-        let is_ignored = |omitted: &Omission<'_>| {
-            let mut other = given.clone();
-            other
-                .pointer_mut(&omitted.pointer)
-                .into_iter()
-                .for_each(|value| *value = json!([{ "": [] }]));
-            self.codec.parse_row(&other.to_string()).is_ok_and(|row| row == new)
-        };
         let mut tried = BTreeSet::new();
         for omitted in omissions(&given, &taken) {
-            if !is_empty(omitted.value)
-                || (tried.insert((omitted.name, omitted.context.clone())) && is_ignored(&omitted))
+            if tried.insert((omitted.name, omitted.context))
+                && self.ignores(&given, &omitted.pointer)
             {
                 return Err(format!("its type has no field `{}`", omitted.name));
             }
         }
         self.codec.keep_unknown(old, new, removed)
+    }
+
+    /// Whether the type skips a field of a row. It may also leave out a field that it reads, such as an empty one or an
+    /// alias, but then it refuses or keeps a value of no usual type there.
+    fn ignores(&self, row: &Value, pointer: &str) -> bool {
+        let mut row = row.clone();
+        if let Some(value) = row.pointer_mut(pointer) {
+            *value = json!([{ "": [] }]);
+        }
+        let shown = self.codec.parse_row(&row.to_string()).and_then(|row| self.show_row(&row));
+        let taken = shown.and_then(|json| serde_json::from_str::<Value>(&json).map_err(text));
+        taken.is_ok_and(|taken| taken.pointer(pointer).is_none())
     }
 
     /// A row that its type cannot decode, as far as JSON can hold it.
@@ -194,6 +197,7 @@ mod tests {
 
     #[derive(Serialize, Deserialize)]
     struct Account {
+        #[serde(alias = "cap")]
         limit: Option<u64>,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         cards: Vec<Card>,
@@ -218,6 +222,7 @@ mod tests {
             let nested = format!(r#"{{"cards": [{{"type": "Debit", "a/b": {value}}}]}}"#);
             assert_eq!(parse(&nested), Err("its type has no field `a/b`".to_owned()));
         }
+        assert_eq!(parse(r#"{"cap": 7}"#), Ok(()));
         assert_eq!(parse(r#"{"limit": 0, "cards": []}"#), Ok(()));
         assert_eq!(parse(r#"{"cards": [{"type": "Debit", "note": ""}]}"#), Ok(()));
     }

@@ -1,8 +1,8 @@
 //! Turns the typed keys of a table, an index or a timer into keys of the store, and back.
 
-use crate::Prefix;
 use crate::span::{Span, join, prefixed, successor};
 use crate::wire::{Kind, Outcome};
+use crate::{AsKey, Prefix};
 use bytes::Bytes;
 use quorate_codec::key::Order;
 use quorate_codec::{Key, key};
@@ -68,6 +68,18 @@ impl Keyspace {
         }
         Order::observe(key, &encoded);
         Ok(self.store_key(encoded))
+    }
+
+    /// As [`Self::encode_checked`], for a borrowed key. That is encoded before it is cloned, which refuses a key whose depth
+    /// would overflow the stack.
+    pub(crate) fn encode_borrowed<K: Key>(
+        &self,
+        key: &(impl AsKey<K> + ?Sized),
+    ) -> Result<Bytes, Outcome> {
+        if !self.is_text() {
+            key::to_vec(key).map_err(|error| self.invalid(&error))?;
+        }
+        self.encode_checked(&key.to_owned())
     }
 
     pub(crate) fn decode<K: Key>(&self, stored: &[u8]) -> Result<K, Outcome> {
@@ -165,6 +177,8 @@ impl Keyspace {
     }
 
     fn invalid(&self, reason: &dyn Display) -> Outcome {
-        Outcome::refused(format!("invalid key below {}: {reason}", self.prefix.escape_ascii()))
+        let reason = format!("invalid key below {}: {reason}", self.prefix.escape_ascii());
+        let is_too_deep = reason.ends_with("levels of nesting");
+        Outcome::new(if is_too_deep { Kind::InvalidInput } else { Kind::Refused }, reason)
     }
 }

@@ -45,7 +45,7 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
             return;
         }
         if self.draft.check(self.draft.check_keys(self.table, Access::Insert)).is_some()
-            && let Some(encoded) = self.draft.check(self.keyspace.encode_checked(&key.to_owned()))
+            && let Some(encoded) = self.draft.check(self.keyspace.encode_borrowed(key))
             && let key = self.keyspace.locate(self.draft, key, encoded)
             && let Some(row) = self.check(&key, self.table.encode(&self.draft.overlay, row))
             && let Some(row) =

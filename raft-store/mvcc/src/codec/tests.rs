@@ -1,12 +1,11 @@
 //! Every value survives encoding and decoding; invalid bytes are errors.
 
-use super::{CodecError, batch, decode_outcome, encode_batch, encode_outcome, wire};
+use super::{CodecError, batch, decode_outcome, encode_batch, encode_outcome};
 use crate::{Alarm, AlarmKind, Command, Outcome, Reply};
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
-use prost::Message;
 use quorate_auth::{Access, AuthChange, Caller, Permission};
 use quorate_store::{
     AuthError, Certainty, Compare, CompareOp, CompareTarget, Consistency, Error, KeyRange,

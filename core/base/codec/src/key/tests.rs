@@ -70,11 +70,11 @@ fn keys_that_would_not_sort_or_come_back_are_refused() {
 #[test]
 fn a_deep_key_is_refused_before_it_overflows_the_stack() {
     struct Deep(u32);
-    impl serde::Serialize for Deep {
+    impl Serialize for Deep {
         fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
             self.0.checked_sub(1).map(Self).serialize(serializer)
         }
     }
-    assert_eq!(super::to_vec(&Deep(3)).unwrap(), [1, 1, 1, 0]);
-    assert!(super::to_vec(&Deep(1_000_000)).unwrap_err().to_string().contains("nesting"));
+    assert_eq!(to_vec(&Deep(3)).unwrap(), [1, 1, 1, 0]);
+    assert!(to_vec(&Deep(1_000_000)).unwrap_err().to_string().contains("nesting"));
 }

@@ -89,7 +89,7 @@ impl Application for Flawed {
 
     async fn request(&self, (instance, _): &Self::Service, process: &Process) -> Result<()> {
         static CALLS: AtomicU64 = AtomicU64::new(0);
-        let store = instance.store();
+        let store = instance.unguarded_store();
         match self.flaw {
             Flaw::RevokesLeases if process.random(8) == 0 => {
                 for lease in store.leases().await? {
