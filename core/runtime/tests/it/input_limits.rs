@@ -57,7 +57,7 @@ impl TableMachine for Files {
             Command::Store(folder) => state.table(TREES).insert(&1, &folder),
             Command::StoreNested(depth) => state.table(TREES).insert(&1, &Folder::nested(depth)),
             Command::StoreBelowNested(depth) => {
-                state.table(PATHS).insert(&Folder::nested(depth), &())
+                state.table(PATHS).insert(&Folder::nested(depth), &());
             }
             Command::AnswerNested(depth) => {
                 state.table(TREES).insert(&1, &Folder::default());
