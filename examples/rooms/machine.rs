@@ -27,12 +27,12 @@ impl TableMachine for Rooms {
     type Rejection = String;
 
     fn schema(schema: &mut Schema<Self>) {
-        schema.timer(ALARM, Command::Due);
+        schema.timer(ALARM, Command::Due).reconciler(DUE);
     }
 
     fn apply(&self, state: &mut State<'_>, command: Command) -> Result<(), String> {
         match command {
-            Command::SetAlarm(room, delay) => state.timer(ALARM).set(&room, state.now() + delay),
+            Command::SetAlarm(room, delay) => state.timer(ALARM).set_after(&room, delay),
             Command::Due(room) => state.table(DUE).insert(&room, &format!("{:?}", state.now())),
             Command::Save { room, id, text } => {
                 if state.table(DUE).get(&room).as_ref() == Some(&id) {

@@ -46,7 +46,7 @@ pub(crate) fn serve(
 
 async fn say(shard: Owned<Shard>, (room, id, text): (String, String, String)) -> Result {
     let save = Command::Save { room: room.clone(), id, text };
-    shard.store.fenced(shard.grant()).execute(save).await??;
+    shard.store.execute(save).await??;
     load(&shard, room).await.map(drop)
 }
 

@@ -49,7 +49,7 @@ impl TableMachine for Queue {
                 let (id, task) = waiting.iter().next().ok_or("the queue is empty")?;
                 waiting.delete(&id);
                 claimed.insert(&id, &task);
-                state.timer(TIMEOUT).set(&id, state.now() + limit);
+                state.timer(TIMEOUT).set_after(&id, limit);
                 Ok((id, task))
             }
             Command::Finish(id) => {

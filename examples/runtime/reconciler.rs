@@ -16,7 +16,8 @@ const PAGES: Table<u32, String> = Table::new("pages");
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let site = tempfile::tempdir()?;
-    let tables = OpenTables::new(|schema| schema.open(PAGES));
+    // Since the schema names the reconciler, that hears of every removed row, also across restarts.
+    let tables = OpenTables::new(|schema| schema.open(PAGES).reconciler(PAGES));
     let instance = Instance::in_memory().machine(tables).start().await?;
     let pages = instance.machine::<OpenTables>()?.table(PAGES);
 

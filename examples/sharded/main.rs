@@ -54,8 +54,7 @@ async fn append(
     text: String,
 ) -> Result<impl IntoResponse> {
     let number = next.fetch_add(1, Ordering::Relaxed);
-    let store = app.store.fenced(next.grant());
-    store.execute(((partition, number), text)).await.map_err(unavailable)??;
+    app.store.execute(((partition, number), text)).await.map_err(unavailable)??;
     Ok(([("served-by", app.address.clone())], format!("/{partition}/{number}")))
 }
 

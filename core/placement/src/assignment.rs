@@ -8,7 +8,10 @@ use crate::unstable::Devices;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_codec::Key;
+use quorate_coordination::Fence;
+use quorate_coordination::unstable::FenceSource;
 use quorate_seams::sync::Mutex;
+use quorate_types::ClusterId;
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::{Arc, Weak};
@@ -77,6 +80,13 @@ impl Channels {
     }
 }
 
+impl FenceSource for Channels {
+    fn fence_in(&self, cluster: ClusterId) -> Option<Fence> {
+        let state = self.state.lock();
+        state.grant.as_ref().filter(|_| state.is_prepared || self.is_primary)?.fence_in(cluster)
+    }
+}
+
 impl<K: Key, T: Send + Sync + 'static> Assignment<K, T> {
     pub(crate) fn new(channels: Arc<Channels>) -> Result<Self, quorate_codec::Error> {
         let key = quorate_codec::key::from_slice(&channels.key)?;
@@ -120,7 +130,8 @@ impl<K: Key, T: Send + Sync + 'static> Assignment<K, T> {
     }
 
     /// Says that the task is prepared, and waits until the former owner's task has ended. If the
-    /// move is called off, the task is dropped here.
+    /// move is called off, the task is dropped here. From then on, the task's commands and writes carry
+    /// the [fence](Grant::fence) of the grant.
     pub async fn acquire(&self) -> Grant {
         self.channels.state.update(|state| state.is_prepared = true);
         self.channels.granted().await

@@ -5,6 +5,7 @@ use crate::keys::MAX_KEY_BYTES;
 use crate::{Error, writes};
 use bytes::Bytes;
 use quorate_coordination::retry::{back_off, commit, retry};
+use quorate_coordination::unstable::TaskFence;
 use quorate_store::{Compare, CompareOp, Error as StoreError, KeyValue, Op, RangeRequest, Txn};
 use quorate_types::Revision;
 use std::collections::BTreeMap;
@@ -114,13 +115,16 @@ impl Context {
     #[quorate_macros::boxed]
     async fn edit(&self, txns: &[Txn]) -> Result<(), Error> {
         self.check_editable()?;
+        let fence = TaskFence::current(self.instance.options.cluster);
         let mut left = txns;
         let mut max_ops = writes::BATCH_OPS;
         let mut written = Revision::NONE;
         while !left.is_empty() {
             let batch = writes::batch(left, max_ops);
             let (sent, rest) = left.split_at(batch.success.len());
-            match commit(&self.instance.store, batch).await {
+            let batch = fence.iter().fold(batch, |batch, fence| fence.guard(batch));
+            match commit(&self.instance.store, batch).await.map_err(StoreError::of_write) {
+                Ok(response) if !response.succeeded => return Err(StoreError::FenceEnded.into()),
                 Ok(response) if response.responses.iter().any(writes::has_succeeded) => {
                     written = response.revision;
                 }

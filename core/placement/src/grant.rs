@@ -9,8 +9,9 @@ use crate::lease::Lease;
 use crate::signal::Signal;
 use bytes::Bytes;
 use quorate_coordination::Fence;
+use quorate_coordination::unstable::{FenceSource, TaskFence};
 use quorate_metrics::guard::Call;
-use quorate_types::Revision;
+use quorate_types::{ClusterId, Revision};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::Any;
@@ -33,6 +34,7 @@ pub struct Grant {
 
 struct Inner {
     context: Weak<Context>,
+    cluster: ClusterId,
     keys: Arc<Keys>,
     subject: Subject,
     stored: StoredGrant,
@@ -79,6 +81,20 @@ pub(crate) struct OpenCall {
     is_late: bool,
 }
 
+impl Inner {
+    fn fence(&self) -> Fence {
+        let Self { keys, subject, stored, .. } = self;
+        Fence::new(keys.grant(&subject.key, stored.replica), stored.token.clone())
+            .with_subject(keys.item(&subject.key), subject.created)
+    }
+}
+
+impl FenceSource for Inner {
+    fn fence_in(&self, cluster: ClusterId) -> Option<Fence> {
+        (self.cluster == cluster).then(|| self.fence())
+    }
+}
+
 impl Grant {
     pub(crate) fn new(
         context: &Arc<Context>,
@@ -88,6 +104,7 @@ impl Grant {
     ) -> Self {
         let inner = Inner {
             context: Arc::downgrade(context),
+            cluster: context.instance.options.cluster,
             keys: context.keys.clone(),
             subject,
             stored,
@@ -144,12 +161,19 @@ impl Grant {
     }
 
     /// The condition under which the store accepts a write only from this owner. It ends with the
-    /// grant, or as soon as the item is removed.
+    /// grant, or as soon as the item is removed. The writes of the item's task and handlers carry it by themselves.
     #[must_use]
     pub fn fence(&self) -> Fence {
-        let Inner { keys, subject, stored, .. } = &*self.inner;
-        Fence::new(keys.grant(&subject.key, stored.replica), stored.token.clone())
-            .with_subject(keys.item(&subject.key), subject.created)
+        self.inner.fence()
+    }
+
+    /// What the handlers of this grant carry.
+    pub(crate) fn task_fence(&self) -> TaskFence {
+        TaskFence::new(self.inner.clone())
+    }
+
+    pub(crate) fn fence_in(&self, cluster: ClusterId) -> Option<Fence> {
+        self.inner.fence_in(cluster)
     }
 
     /// Publishes a value that any instance can read with [`crate::Placement::statuses`]. It

@@ -1,6 +1,5 @@
 //! Erases the application's types, so that the rest of the crate is compiled only once.
 
-use crate::context::Context;
 use crate::item::{Failure, Item, Row};
 use crate::keys::{MAX_KEY_BYTES, MAX_REPLICAS};
 use crate::{InstanceInfo, Policy};
@@ -50,7 +49,7 @@ pub(crate) struct ItemType {
     decode_for_policy: Decode,
     describe: fn(&[u8]) -> Option<String>,
     is_same: fn(&[u8], &[u8]) -> bool,
-    locate: fn(&Context, &[u8]) -> Result<Vec<u8>, quorate_codec::Error>,
+    check_key: fn(&[u8]) -> Result<(), quorate_codec::Error>,
 }
 
 impl ItemType {
@@ -88,7 +87,7 @@ impl ItemType {
             decode_for_policy,
             describe: |key| Some(format!("{:?}", key::from_slice::<K>(key).ok()?)),
             is_same: quorate_codec::unstable::is_same::<T>,
-            locate: |context, key| context.locate(&key::from_slice::<K>(key)?),
+            check_key: |key| key::from_slice::<K>(key).map(drop),
         }
     }
 
@@ -121,10 +120,10 @@ impl ItemType {
         described.ok().flatten().unwrap_or_else(|| key.escape_ascii().to_string())
     }
 
-    /// As [`Context::locate`], for a key that another program has encoded.
-    pub(crate) fn locate(&self, context: &Context, key: &[u8]) -> Result<Vec<u8>, String> {
-        let located = guard("decode").run(|| (self.locate)(context, key));
-        located.map_err(|panic| panic.to_string())?.map_err(|error| error.to_string())
+    /// Fails if a key that another program has encoded is not of this type.
+    pub(crate) fn check_key(&self, key: &[u8]) -> Result<(), String> {
+        let decoded = guard("decode").run(|| (self.check_key)(key));
+        decoded.map_err(|panic| panic.to_string())?.map_err(|error| error.to_string())
     }
 
     /// Zero if the policy panics: the planner then reports the item as unplaced.

@@ -4,7 +4,7 @@ use crate::calls::{Classifier, Propagator, Transport};
 use crate::unstable::{Devices, EventLog, Inventory};
 use crate::{InstanceInfo, Observer};
 use quorate_seams::{SharedClock, SystemClock};
-use quorate_types::Revision;
+use quorate_types::{ClusterId, Revision};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ pub struct Options {
     pub(crate) inventory: Inventory,
     pub(crate) lease: Duration,
     pub(crate) clock: SharedClock,
+    pub(crate) cluster: ClusterId,
     pub(crate) restored_at: Revision,
     pub(crate) epoch_offset: i64,
     pub(crate) succession: Option<u64>,
@@ -34,6 +35,7 @@ impl Options {
             info,
             lease: Duration::from_secs(10),
             clock: SystemClock::shared(),
+            cluster: ClusterId(0),
             restored_at: Revision::NONE,
             epoch_offset: 0,
             succession: None,
@@ -74,6 +76,12 @@ impl Options {
     #[doc(hidden)]
     pub fn succession(self, succession: Option<u64>) -> Self {
         Self { succession, ..self }
+    }
+
+    /// Tells the cluster from others in this process. A task carries its fence only into writes to its own cluster.
+    #[doc(hidden)]
+    pub fn cluster(self, cluster: ClusterId) -> Self {
+        Self { cluster, ..self }
     }
 
     /// What carries calls to other instances. Without it, an instance can call only itself.

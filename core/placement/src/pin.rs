@@ -21,7 +21,7 @@ impl Context {
         self.check_pin(key, &instances)?;
         let pin = encode(&Pin { instances, modified: Revision::NONE });
         let put = Txn::put(self.keys.pin(key), pin).when(Compare::present(self.keys.item(key)));
-        match commit(&self.instance.store, put).await {
+        match commit(&self.instance.store, put).await.map_err(quorate_store::Error::of_write) {
             Ok(response) if !response.succeeded => Err(self.not_found(key)),
             Ok(_) | Err(StoreError::AlreadyApplied { .. }) => self.catch_up(key).await,
             Err(error) => Err(error.into()),

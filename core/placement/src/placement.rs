@@ -9,7 +9,7 @@ use futures::future::{BoxFuture, ready};
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use quorate_codec::Key;
-use quorate_codec::key::{self, Order};
+use quorate_codec::key;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;
@@ -43,7 +43,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// The items are a table's rows, the item is too large or cannot be encoded, or the store failed.
     pub async fn insert(&self, key: &K, value: &T) -> Result<(), Error> {
         let item = encode(key, value)?;
-        self.context.insert(self.context.merge_equal::<K>(vec![item]).await?).await
+        self.context.insert([item].into()).await
     }
 
     /// Inserts many items, in as many transactions as that takes. Those that already have their
@@ -58,9 +58,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
         // The future does not hold the iterator, whose closures could keep it from being `Send`.
         let items: Result<_, Error> =
             items.into_iter().map(|(key, value)| encode(&key, &value)).collect();
-        Box::pin(
-            async move { self.context.insert(self.context.merge_equal::<K>(items?).await?).await },
-        )
+        Box::pin(async move { self.context.insert(items?).await })
     }
 
     /// Removes an item, if it exists. Its fences end at once and its grants are revoked;
@@ -69,7 +67,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// The items are a table's rows, or the store failed.
     pub async fn remove(&self, key: &K) -> Result<(), Error> {
-        self.context.remove(&self.context.locate_in_store(key).await?).await
+        self.context.remove(&key::to_vec(key)?).await
     }
 
     /// Call it after removing an item or its row: waits until the tasks of the removed item have
@@ -78,7 +76,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// The store failed.
     pub async fn wait_for_release(&self, key: &K) -> Result<(), Error> {
-        self.context.wait_for_release(&self.context.locate(key)?).await
+        self.context.wait_for_release(&key::to_vec(key)?).await
     }
 
     /// Keeps an item on the named instances whenever they can take it, until it is unpinned or
@@ -89,7 +87,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// that serves the placement; or the store failed.
     pub async fn pin(&self, key: &K, instances: &[impl AsRef<str>]) -> Result<(), Error> {
         let instances = instances.iter().map(|name| name.as_ref().to_owned()).collect();
-        self.context.pin(&self.context.locate(key)?, instances).await
+        self.context.pin(&key::to_vec(key)?, instances).await
     }
 
     /// Leaves an item to the policy again.
@@ -97,7 +95,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// [`Error::Stale`], or the store failed.
     pub async fn unpin(&self, key: &K) -> Result<(), Error> {
-        self.context.unpin(&self.context.locate(key)?).await
+        self.context.unpin(&key::to_vec(key)?).await
     }
 
     /// What each serving instance owns, sorted by name. It decodes all items.
@@ -119,7 +117,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// [`Error::Stale`], or it cannot be decoded.
     pub fn get(&self, key: &K) -> Result<Option<T>, Error> {
-        let key = self.context.locate(key)?;
+        let key = key::to_vec(key)?;
         let item = self.context.current()?.item(&key);
         Ok(item.row.as_ref().map(|row| quorate_codec::from_slice(&row.value)).transpose()?)
     }
@@ -194,7 +192,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// [`Error::NotFound`], [`Error::NoOwner`] or [`Error::Stale`].
     pub fn owner(&self, key: &K) -> Result<Owner, Error> {
-        self.context.owner(&self.context.locate(key)?)
+        self.context.owner(&key::to_vec(key)?)
     }
 
     /// The owners of an item's replicas: the primary, then the pinned ones in their order, then the
@@ -203,7 +201,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// [`Error::NotFound`] or [`Error::Stale`].
     pub fn owners(&self, key: &K) -> Result<Vec<Owner>, Error> {
-        self.context.owners(&self.context.locate(key)?)
+        self.context.owners(&key::to_vec(key)?)
     }
 
     /// As [`Placement::owners`], but it also answers while this instance is cut off, however old its
@@ -212,7 +210,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// [`Error::NotFound`].
     pub fn last_known_owners(&self, key: &K) -> Result<Vec<Owner>, Error> {
-        let key = self.context.locate(key)?;
+        let key = key::to_vec(key)?;
         self.context.owners_in(&self.context.view.borrow(), &key)
     }
 
@@ -222,19 +220,19 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// [`Error::NotFound`] if the store confirms that, or the store's failure to answer.
     pub async fn wait_for_owner(&self, key: &K) -> Result<Owner, Error> {
-        self.context.wait_for_owner(&self.context.locate_in_store(key).await?).await
+        self.context.wait_for_owner(&key::to_vec(key)?).await
     }
 
     /// This instance's grant for an item, from when its task acquires it until it is revoked.
     #[must_use]
     pub fn grant(&self, key: &K) -> Option<Grant> {
-        self.context.grant(&self.context.locate(key).ok()?)
+        self.context.grant(&key::to_vec(key).ok()?)
     }
 
     /// The grant of the primary's role, while this instance has it. It has its own epoch and fence.
     #[must_use]
     pub fn primary_grant(&self, key: &K) -> Option<Grant> {
-        let key = self.context.locate(key).ok()?;
+        let key = key::to_vec(key).ok()?;
         self.context.primaries.read().get(&key[..]).filter(|grant| grant.is_held()).cloned()
     }
 
@@ -257,7 +255,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// A status cannot be decoded, or the store failed.
     pub async fn statuses<S: DeserializeOwned>(&self, key: &K) -> Result<Vec<Status<S>>, Error> {
-        self.context.statuses(&self.context.locate(key)?).await
+        self.context.statuses(&key::to_vec(key)?).await
     }
 
     /// Says where an item is, and what keeps it from being where it should. After any change, this
@@ -266,7 +264,7 @@ impl<K: Key, T: Serialize + DeserializeOwned + Send + Sync + 'static> Placement<
     /// # Errors
     /// [`Error::NotFound`], [`Error::Stale`], or the store failed.
     pub async fn explain(&self, key: &K) -> Result<Explanation, Error> {
-        self.context.explain(&self.context.locate(key)?).await
+        self.context.explain(&key::to_vec(key)?).await
     }
 }
 
@@ -287,6 +285,5 @@ fn encode<K: Key, T: Serialize + DeserializeOwned>(
     value: &T,
 ) -> Result<(Bytes, Bytes), Error> {
     let encoded = key::to_vec_checked(key)?;
-    Order::observe(key, &encoded);
     Ok((encoded.into(), quorate_codec::to_vec(value)?.into()))
 }

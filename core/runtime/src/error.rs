@@ -108,9 +108,8 @@ impl Error {
         }
     }
 
-    /// Whether the same request may succeed later, for example after an election. A write that
-    /// failed in this way may have been applied: repeat commands with
-    /// [`Client::execute_once`](crate::Client::execute_once).
+    /// Whether the same request may succeed later, for example after an election, and is safe to repeat. A command, a write
+    /// or a call that may have run is never transient.
     #[must_use]
     pub fn is_transient(&self) -> bool {
         match self {
@@ -145,9 +144,8 @@ impl Error {
 }
 
 fn is_invalid_request(error: &quorate_store::Error) -> bool {
-    use quorate_store::Error::{TooLarge, TooManyOps};
-    matches!(error, TooLarge { .. } | TooManyOps { .. })
-        || crate::application_store::is_refusal(error)
+    use quorate_store::Error::{ReservedKey, TooLarge, TooManyOps};
+    matches!(error, TooLarge { .. } | TooManyOps { .. } | ReservedKey)
 }
 
 fn is_invalid_coordination(error: &quorate_coordination::Error) -> bool {
@@ -169,12 +167,14 @@ pub(crate) fn classify(error: &(dyn StdError + 'static)) -> Option<ErrorClass> {
     };
     if let Some(error) = wrapped(error) {
         classify(error)
+    } else if let Some(Error::Call(error)) = error.downcast_ref() {
+        classify(error)
     } else if let Some(error) = error.downcast_ref::<Error>() {
         class(error.is_transient(), error.is_invalid_input())
     } else if let Some(error) = error.downcast_ref::<quorate_machine::Error>() {
         class(error.is_transient(), error.is_invalid_input())
     } else if let Some(error) = error.downcast_ref::<CallError>() {
-        class(error.is_transient(), error.is_invalid_input())
+        class(error.is_transient_if_idempotent(), error.is_invalid_input())
     } else if let Some(error) = error.downcast_ref::<Placement>() {
         class(error.is_transient(), error.is_invalid_input())
     } else if let Some(error) = error.downcast_ref::<Coordination>() {

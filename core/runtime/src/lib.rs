@@ -46,6 +46,8 @@
 //! | `s3` | backups to S3, and restores from there |
 //! | `chrono`, `jiff`, `time`, `rust_decimal`, `bigdecimal` | the times or decimals of that crate as [`Sortable`] keys |
 
+#[cfg(feature = "client")]
+mod application_encryption;
 mod application_store;
 #[doc(hidden)]
 pub mod assembly;
@@ -78,8 +80,8 @@ pub use builder::InstanceBuilder;
 pub use error::{Error, Result};
 pub use instance::{Instance, StopGuard};
 pub use maintenance::{Maintenance, StoreSize};
-pub use quorate_codec::{Descending, Key, Sortable};
-pub use quorate_coordination::{Fence, Map, Session};
+pub use quorate_codec::{ByEncoding, Descending, Key, Sortable, UnknownFields};
+pub use quorate_coordination::{Fence, Map, Session, keep_fence, unfenced};
 pub use quorate_embedded::{Error as MembershipError, MemberTiming};
 #[cfg(feature = "s3")]
 pub use quorate_embedded::{S3Credentials, S3Options};
@@ -91,8 +93,9 @@ pub use quorate_machine::{
 #[cfg(feature = "http")]
 pub use quorate_placement::http;
 pub use quorate_placement::{
-    Assignment, CallError, CallErrorKind, Callee, Explanation, Grant, Handlers, Handling, Method,
-    Owned, Owner, Placement, Replies, Responder, Serving, StreamMethod, TaskError,
+    Assignment, CallError, CallErrorKind, Callee, Explanation, Grant, Handlers, Handling,
+    InstanceChange, Method, Owned, Owner, Placement, Replies, Responder, Serving, StreamMethod,
+    TaskError,
 };
 pub use quorate_planner::{Filter, InstanceInfo, Policy, Refusal, Score};
 pub use quorate_seams::Task;

@@ -19,7 +19,8 @@ x-instance: &instance
 x-settings: &settings
   QUORATE_SEEDS: a:7400,b:7400,c:7400
   QUORATE_SECRET: ${SECRET:?write it into .env}
-  QUORATE_FOUNDER: ${FOUNDER:-}
+  # Only for the first start.
+  QUORATE_MAY_FOUND: ${MAY_FOUND:-false}
   QUORATE_SERVE_METRICS: 0.0.0.0:7480
 
 services:

@@ -9,6 +9,7 @@ use quorate_coordination::Session;
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, SharedClock, Task, spawn, timeout};
 use quorate_store::{Error as StoreError, KeyValue, Op, PutOp, RangeRequest, SharedStore, Txn};
+use quorate_types::LeaseId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +21,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a withdrawal waits for the store. Without an answer, the lease expires instead.
 const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long an instance that has stopped in order still holds back the versions that it lacks.
+const RESTART_GRACE: Duration = Duration::from_secs(60);
 
 /// Holds back the versions that this instance lacks, until it is dropped or its lease expires.
 #[derive(Debug)]
@@ -108,6 +112,14 @@ impl Announcement {
         timeout(&*self.announcer.clock, WITHDRAW_TIMEOUT, ended).await;
     }
 
+    /// As [`Announcement::withdraw`], for an instance that may return. If others support a later version, this instance
+    /// still holds that version back for a minute, or until the next process of its name has started.
+    #[doc(hidden)]
+    pub async fn suspend(&self) {
+        timeout(&*self.announcer.clock, WITHDRAW_TIMEOUT, self.announcer.await_return()).await;
+        self.withdraw().await;
+    }
+
     /// Stops counting at once, if the store can be reached.
     pub async fn withdraw(&self) {
         let task = self.task.lock().take();
@@ -148,16 +160,36 @@ impl Announcer {
         let session =
             Session::start_with_clock(Arc::clone(&self.store), self.ttl, Arc::clone(&self.clock))
                 .await?;
-        let put = Txn::ops([Op::Put(PutOp {
-            key: format!("{INSTANCES}{}/{:x}", self.name, session.lease().0).into(),
-            value: serde_json::json!(self.supported).to_string().into(),
-            lease: session.lease(),
-            ..PutOp::default()
-        })]);
+        let put = self.put(session.lease());
         while !self.store.txn(put.clone().when(versions.none_raised())).await?.succeeded {
             versions = self.checked_versions().await?;
         }
         *self.session.lock() = Some(session);
+        Ok(())
+    }
+
+    fn put(&self, lease: LeaseId) -> Txn {
+        Txn::ops([Op::Put(PutOp {
+            key: format!("{INSTANCES}{}/{:x}", self.name, lease.0).into(),
+            value: serde_json::json!(self.supported).to_string().into(),
+            lease,
+            ..PutOp::default()
+        })])
+    }
+
+    /// Leaves an announcement under a lease that nobody renews, if this instance holds a version back.
+    async fn await_return(&self) -> Result<(), Error> {
+        let others = self.store.range(RangeRequest::prefix(INSTANCES)).await?.kvs;
+        let is_ahead = |other: &KeyValue| {
+            let versions: BTreeMap<String, u32> =
+                serde_json::from_slice(&other.value).unwrap_or_default();
+            versions.iter().any(|(name, version)| self.supported.get(name) < Some(version))
+        };
+        if others.iter().any(is_ahead) {
+            let versions = self.checked_versions().await?;
+            let lease = self.store.lease_grant(LeaseId::NONE, RESTART_GRACE).await?.id;
+            self.store.txn(self.put(lease).when(versions.none_raised())).await?;
+        }
         Ok(())
     }
 

@@ -6,23 +6,32 @@ use crate::draft::Draft;
 use crate::keys::Keys;
 use crate::large_answers::fit_one_command;
 use crate::maintenance::Maintenance;
-use crate::requests::Requests;
+use crate::note::Note;
+use crate::reconcile::Started;
+use crate::requests::{DIGEST_BYTES, Request, Requests, Retention};
 use crate::schema::Declared;
+use crate::sessions::{Records, Senders};
 use crate::source::{Source, Writes};
 use crate::tables::{RowEdit, RowWrite, TableTypes};
 use crate::waiting::{Recording, WaitQueues};
 use crate::wire::{Envelope, FOREIGN, Kind, Mode, Outcome};
-use crate::{Schema, State, StateMachine, encode, versions};
+use crate::{RequestId, Schema, State, StateMachine, encode, versions};
 use bytes::Bytes;
-use quorate_codec::tagged;
+use quorate_codec::{tagged, unknown_fields};
 use quorate_metrics::guard::Call;
 use quorate_seams::bug;
+use quorate_seams::sync::Mutex;
 use quorate_store::{Error as StoreError, Op, Txn};
 use quorate_types::limits::{MAX_REQUEST_BYTES, MAX_TXN_OPS};
+use ring::digest::{SHA256, digest};
 use std::any::TypeId;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// A larger answer would not fit into a message between members.
+const MAX_ANSWER_BYTES: usize = 60 << 20;
 
 /// A machine without its types.
 pub(crate) struct Registered {
@@ -35,7 +44,15 @@ pub(crate) struct Registered {
     pub(crate) remembered_requests: u64,
     /// The commands of this process that wait.
     pub(crate) queues: WaitQueues,
+    pub(crate) key_retention: Duration,
+    pub(crate) senders: Senders,
+    /// The reconcilers that this process has started.
+    pub(crate) reconcilers: Started,
+    /// By table, the fields for which this process, as the leader, holds the cluster version back.
+    pub(crate) dropped_fields: Mutex<BTreeMap<&'static str, BTreeSet<String>>>,
     run: Box<Run>,
+    /// Encodes a command again that was sent as JSON, which has sets in any order.
+    to_binary: fn(&[u8]) -> Option<Vec<u8>>,
 }
 
 /// Decodes and applies a command; fails if it cannot be decoded.
@@ -64,6 +81,13 @@ impl Registered {
             table_types: TableTypes::default(),
             remembered_requests: M::REMEMBERED_REQUESTS,
             queues: WaitQueues::default(),
+            key_retention: M::IDEMPOTENCY_KEY_RETENTION,
+            senders: Senders::default(),
+            reconcilers: Started::default(),
+            dropped_fields: Mutex::default(),
+            to_binary: |json| {
+                quorate_codec::to_vec(&serde_json::from_slice::<M::Command>(json).ok()?).ok()
+            },
             run: Box::new(move |draft, body| run(&*machine, draft, body)),
         }
     }
@@ -99,27 +123,63 @@ impl Registered {
         }
     }
 
-    /// Applies a command, unless its request id is remembered.
+    /// Applies a command, unless an earlier attempt has.
     fn apply_once(
         &self,
         source: &dyn Source,
         active: u32,
         command: &Envelope<'_>,
     ) -> Result<Effects, Unsupported> {
-        let Some(id) = command.id else { return self.apply_new(source, active, command) };
-        let requests = Requests::read(source, &self.keys.root);
-        if let Some(outcome) = requests.outcome(id) {
+        if let Some(id) = command.id {
+            return self.apply_request(source, active, command, id);
+        }
+        let sequence = command.sequence.filter(|_| !bug("ignore-sessions"));
+        let Some(sequence) = sequence else { return self.apply_new(source, active, command) };
+        let records = Records::read(source, &self.keys, sequence);
+        if let Some(outcome) = records.outcome() {
             return Ok(Effects { outcome, writes: Writes::new() });
+        }
+        let mut effects = self.apply_new(source, active, command)?;
+        self.defer_shapes(source, &mut effects.writes);
+        records.record(self, &mut effects);
+        Ok(effects)
+    }
+
+    fn apply_request(
+        &self,
+        source: &dyn Source,
+        active: u32,
+        command: &Envelope<'_>,
+        id: RequestId,
+    ) -> Result<Effects, Unsupported> {
+        let requests = Requests::read(source, &self.keys.root);
+        let request = Request { id, digest: self.digest(command.body) };
+        let retention =
+            Retention { window: self.remembered_requests.max(1), key_time: self.key_retention };
+        let mut writes = Writes::new();
+        let known = requests.outcome(id, &request.digest);
+        if let Some(outcome) = known.or_else(|| requests.refusal(id, retention, &mut writes)) {
+            return Ok(Effects { outcome, writes });
         }
         let mut effects = self.apply_new(source, active, command)?;
         // A former owner must not use up the id under which its successor repeats the request.
         if !effects.outcome.is_provisional()
             && !matches!(effects.outcome.kind(), Kind::Fenced | Kind::Blocked)
         {
-            let window = self.remembered_requests.max(1);
-            requests.remember(id, &effects.outcome, window, &mut effects.writes);
+            requests.remember(request, &effects.outcome, retention, &mut effects.writes);
         }
         Ok(effects)
+    }
+
+    /// Tells commands apart. It is the same for a retry by a release that has added an optional field.
+    fn digest(&self, body: &[u8]) -> [u8; DIGEST_BYTES] {
+        let normalize = quorate_codec::unstable::normalized;
+        let normalized = match tagged::strip_tag(body) {
+            Some(binary) => normalize(binary),
+            None => guard(self.name).run(|| normalize(&(self.to_binary)(body)?)).ok().flatten(),
+        };
+        let hash = digest(&SHA256, normalized.as_deref().unwrap_or(body));
+        *hash.as_ref().first_chunk().expect("the hash is longer")
     }
 
     fn apply_new(
@@ -175,6 +235,7 @@ impl Registered {
                 Ok(Effects { outcome: recording.annotate(effects.outcome), ..effects })
             }
             Mode::Row => RowWrite::apply(Draft::new(source, self, active), command.body),
+            Mode::Note => Note::apply(Draft::new(source, self, active), command.body),
             Mode::Edit => RowEdit::apply(Draft::new(source, self, active), command.body),
         }
     }
@@ -227,6 +288,16 @@ fn run<M: StateMachine>(machine: &M, draft: Draft<'_>, body: &[u8]) -> serde_jso
     if let Err(outcome) = draft.check_blocking_migrations() {
         return Ok(Effects { outcome, writes: Writes::new() });
     }
+    if source.runs_on_leader() {
+        let removed = &draft.machine.schema.removed_command_fields;
+        if let Some(field) = unknown_fields::find_tagged(&command, body, removed).first() {
+            let reason = format!(
+                "the command has the field `{field}`, which the leader's release does not know: raise VERSION and `since` \
+                 for a new field, or declare a former one with `Schema::removed_command_fields`"
+            );
+            return Ok(Effects::none(Kind::NotReady, reason));
+        }
+    }
     // A panic may be the consequence of a value that was left out, which is then the better reason.
     let answer = guard(M::NAME).run(|| machine.apply(&mut State::new(&draft), command));
     let (kind, encoded, writes) = match (draft.finish(), answer) {
@@ -242,6 +313,10 @@ fn run<M: StateMachine>(machine: &M, draft: Draft<'_>, body: &[u8]) -> serde_jso
         }
     };
     Ok(match encoded {
+        Ok(body) if body.len() > MAX_ANSWER_BYTES => Effects::none(
+            Kind::InvalidInput,
+            format!("its answer has {} bytes, and the limit is {MAX_ANSWER_BYTES}", body.len()),
+        ),
         Ok(body) => Effects { outcome: Outcome::new(kind, body), writes },
         Err(error) => Effects::none(Kind::Refused, format!("invalid answer: {error}")),
     })

@@ -1,33 +1,26 @@
 //! Commands, queries and watches of one machine.
 
 use crate::apply::Registered;
-use crate::readiness::Retry;
-use crate::versions::{self, Versions};
-use crate::wire::{self, Envelope, Outcome};
-use crate::{Error, Event, Fence, Proposer, RequestId, RuntimeMetrics, StateMachine, outdated};
-use bytes::{Buf, Bytes};
+use crate::delivery::Activation;
+use crate::versions::Versions;
+use crate::wire::{self, Envelope};
+use crate::{Error, Event, Fence, Proposer, RequestId, RuntimeMetrics, StateMachine};
+use bytes::Buf;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use quorate_coordination::Map;
-use quorate_coordination::retry::may_pass;
-use quorate_seams::{Backoff, Seams, SharedClock, timeout};
-use quorate_store::{Certainty, Consistency, RangeRequest, SharedStore, Unavailability};
+use quorate_coordination::unstable::TaskFence;
+use quorate_seams::{Seams, SharedClock};
+use quorate_store::{Consistency, SharedStore};
+use quorate_types::ClusterId;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 /// How long a command waits for its version by default: members that start together publish theirs
 /// at slightly different times.
 const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a command with a request id is repeated before its error is returned.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
-const BACKOFF: Backoff = Backoff { base: Duration::from_millis(5), limit: Duration::from_secs(1) };
-/// The pauses after refusals because of an overload.
-const OVERLOAD_BACKOFF: Backoff =
-    Backoff { base: Duration::from_secs(1), limit: Duration::from_secs(1) };
-/// A command whose refusal takes this long was accepted at first, as part of a burst.
-const QUEUED_TIME: Duration = Duration::from_secs(1);
 
 /// The client of a machine. It works on any member, and is cheap to clone.
 ///
@@ -35,7 +28,10 @@ const QUEUED_TIME: Duration = Duration::from_secs(1);
 pub struct Client<M: StateMachine> {
     inner: Arc<Inner>,
     proposer: Arc<dyn Proposer>,
-    pub(crate) fences: Vec<Fence>,
+    fences: Vec<Fence>,
+    /// The cluster, if it is known. The fence of a task counts only there.
+    pub(crate) cluster: Option<ClusterId>,
+    ignores_task_fence: bool,
     state: Map<M::Value>,
     consistency: Consistency,
     pub(crate) under_lease: bool,
@@ -48,120 +44,124 @@ struct Inner {
     store: SharedStore,
     seams: Seams,
     metrics: RuntimeMetrics,
-    /// The active version is at least this.
-    active: AtomicU32,
+    activation: Activation,
 }
 
 impl<M: StateMachine> Client<M> {
-    /// Applies a command atomically, at most once, and returns the machine's response or rejection.
+    /// Applies a command atomically and once, and returns the machine's response or rejection.
+    ///
+    /// It retries by itself for up to 15 seconds, which covers the election of a leader. If an overloaded cluster refuses the
+    /// first attempt at once, that error is returned, because retries would add to the load. After an error that
+    /// [is transient](Error::is_transient), the command has not been applied, and can be sent again.
+    ///
+    /// In the task of an owner or a leader, the command carries the fence of that task.
     /// Dropping the future does not take the command back: it may still be applied, even after later ones.
     ///
     /// # Errors
     /// [`Error::Encode`], [`Error::Fenced`], [`Error::Inactive`], [`Error::Panicked`], [`Error::Refused`], or the store failed.
-    /// [`Error::certainty`] says whether the command may have been applied; if that must not stay
-    /// open, use [`Client::execute_once`].
+    /// If the cluster stays out of reach after the command was sent, [`Error::certainty`] says that it may have been applied.
     pub async fn execute(
         &self,
         command: M::Command,
     ) -> Result<Result<M::Response, M::Rejection>, Error> {
-        let since = wire::since::<M>(&command);
-        let command = Envelope::encode::<M>(&command, None, &self.fences)?;
-        self.admit(since).await?;
-        self.propose(command).await?.decode::<M>()
+        self.execute_as(None, command).await
     }
 
-    /// A new id for [`Client::execute_once`]. Take it just before the first attempt.
+    /// A new id for [`Client::execute_once`], for a command that another process may have to repeat. Take it just before the
+    /// first attempt.
     #[must_use]
     pub fn request_id(&self) -> RequestId {
         let Inner { seams, store, .. } = &*self.inner;
-        RequestId { random: seams.random.next_u128(), created: store.status().revision }
+        RequestId {
+            random: seams.random.next_u128(),
+            created: store.status().revision,
+            is_key: false,
+        }
     }
 
     /// The id for a key that the application's own client has chosen, such as HTTP's `Idempotency-Key`. Equal keys are the
-    /// same request on every member, whatever their commands are, so include the user in the key.
+    /// same request on every member, and another command under a used key fails with [`Error::InvalidInput`].
     ///
-    /// A key does not tell its age: after [`StateMachine::REMEMBERED_REQUESTS`] later requests it counts as new, instead of failing with [`Error::Forgotten`].
+    /// A key is kept for [`StateMachine::IDEMPOTENCY_KEY_RETENTION`], and beyond that while it is among the last
+    /// [`StateMachine::REMEMBERED_REQUESTS`]. After that it counts as new.
     #[must_use]
     pub fn idempotency_key(&self, key: impl AsRef<[u8]>) -> RequestId {
         let hash = ring::digest::digest(&ring::digest::SHA256, key.as_ref());
-        RequestId { random: hash.as_ref().get_u128(), created: self.inner.store.status().revision }
+        RequestId {
+            random: hash.as_ref().get_u128(),
+            created: self.inner.store.status().revision,
+            is_key: true,
+        }
     }
 
-    /// As [`Client::execute`], but safe to repeat: all calls with one id, on any member, apply the
-    /// command once and get the same answer. It retries by itself for up to 15 seconds, which
-    /// covers the election of a leader. If an overloaded cluster refuses the first attempt at once,
-    /// that error is returned, because retries would add to the load.
+    /// As [`Client::execute`], for a command that is repeated from outside: all calls with one id, on any member, apply the
+    /// command once and get the same answer.
     ///
-    /// A machine remembers the last [`StateMachine::REMEMBERED_REQUESTS`] ids with their responses or
-    /// rejections, at three more puts in the command's transaction. The answers of all machines take
-    /// at most a quarter of the quota. Beyond that the oldest large ones are dropped, and their ids stay.
+    /// A machine remembers the ids with their responses or rejections, at three more puts in the command's transaction. The
+    /// answers of all machines take at most a quarter of the quota. Beyond that the oldest large ones are dropped, and their
+    /// ids stay.
     ///
     /// # Errors
-    /// As [`Client::execute`], and [`Error::Forgotten`].
+    /// As [`Client::execute`], [`Error::Forgotten`], [`Error::TooManyKeys`], and [`Error::InvalidInput`] if the id has served
+    /// another command.
     pub async fn execute_once(
         &self,
         id: RequestId,
         command: M::Command,
     ) -> Result<Result<M::Response, M::Rejection>, Error> {
-        let since = wire::since::<M>(&command);
-        let command = Envelope::encode::<M>(&command, Some(id), &self.fences)?;
-        self.send_once(since, &command, &command).await?.decode::<M>()
+        self.execute_as(Some(id), command).await
     }
 
-    /// Sends a command with a request id until its outcome is known. Once an attempt may have been
-    /// applied, it sends `repeat` instead of `first`.
-    pub(crate) async fn send_once(
+    async fn execute_as(
         &self,
-        since: u32,
-        first: &Bytes,
-        repeat: &Bytes,
-    ) -> Result<Outcome, Error> {
-        let Seams { clock, random, .. } = &self.inner.seams;
-        let began = clock.now();
-        let deadline = began + RETRY_TIMEOUT;
-        let (mut failures, mut unknown) = (0, None);
-        loop {
-            let error = match self.admit(since).await {
-                Ok(()) => {
-                    let command = if unknown.is_some() { repeat } else { first };
-                    match self.propose(command.clone()).await {
-                        Ok(outcome) => match unknown {
-                            // An earlier attempt may still arrive, and nothing would keep it out.
-                            Some(error) if outcome.is_provisional() => {
-                                return Err(Error::Store(error));
-                            }
-                            _ => return Ok(outcome),
-                        },
-                        Err(error) if error.certainty() == Certainty::Unknown => {
-                            unknown.insert(error).clone()
-                        }
-                        Err(error) => error,
-                    }
-                }
-                Err(Error::Store(error)) => error,
-                Err(error) => return Err(error),
-            };
-            let is_overload = Unavailability::of(&error) == Some(Unavailability::TooManyRequests);
-            let is_shed = is_overload && failures == 0 && clock.now() - began < QUEUED_TIME;
-            if is_shed || !may_pass(&error) || clock.now() >= deadline {
-                return Err(unknown.unwrap_or(error).into());
-            }
-            failures += 1;
-            let backoff = if is_overload { OVERLOAD_BACKOFF } else { BACKOFF };
-            clock.sleep(backoff.delay(failures, random.next_u64())).await;
-        }
+        id: Option<RequestId>,
+        command: M::Command,
+    ) -> Result<Result<M::Response, M::Rejection>, Error> {
+        let since = wire::since::<M>(&command);
+        let body = wire::body::<M>(&command)?;
+        drop(command);
+        let fences = self.fences();
+        self.deliver(Envelope { id, ..Envelope::new::<M>(since, &fences, &body) })
+            .await?
+            .decode::<M>()
     }
 
-    /// The same client, whose commands are applied only while a fence holds, such as that of a grant. Otherwise they fail with
-    /// [`Error::Fenced`]. The check is atomic with the command. Fences add up; queries are not fenced.
+    /// The same client, whose commands are applied only while a fence holds, such as that of a lock. Otherwise they fail with
+    /// [`Error::Fenced`]. The check is atomic with the command. Fences add up, also with that of the task; queries are not fenced.
     ///
-    /// With [`Client::execute_once`], a request that was applied gets its answer even after the fence has ended. One that fails
-    /// with [`Error::Fenced`] was not applied by any attempt, and the next owner can use its id.
+    /// A command that was applied gets its answer even after the fence has ended. One that fails with [`Error::Fenced`] was
+    /// not applied by any attempt, and the next owner can use its request id.
     #[must_use]
     pub fn fenced(&self, fence: impl Into<Fence>) -> Self {
         let mut client = self.clone();
         client.fences.push(fence.into());
         client
+    }
+
+    /// The same client without any fence. Its commands are applied even after the grant or the term of their task has ended.
+    #[must_use]
+    pub fn unfenced(&self) -> Self {
+        Self { fences: Vec::new(), ignores_task_fence: true, ..self.clone() }
+    }
+
+    /// Says which cluster the client belongs to.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_cluster(self, cluster: ClusterId) -> Self {
+        Self { cluster: Some(cluster), ..self }
+    }
+
+    /// The fences of a command that the calling task sends now.
+    pub(crate) fn fences(&self) -> Cow<'_, [Fence]> {
+        let mut fences = Cow::from(&self.fences);
+        if let Some(carried) =
+            self.cluster.filter(|_| !self.ignores_task_fence).and_then(TaskFence::current)
+            && !fences.contains(&carried)
+            && !quorate_seams::bug("forget-task-fence")
+        {
+            fences.to_mut().push(carried);
+        }
+        fences
     }
 
     /// The same client with [serializable reads](Map::serializable), which work without a majority and may be stale.
@@ -242,12 +242,19 @@ impl<M: StateMachine> Client<M> {
         metrics: RuntimeMetrics,
     ) -> Self {
         let state = Map::new(Arc::clone(&store), &*machine.keys.state);
-        let inner =
-            Inner { machine, store, seams: seams.clone(), metrics, active: AtomicU32::new(0) };
+        let inner = Inner {
+            machine,
+            store,
+            seams: seams.clone(),
+            metrics,
+            activation: Activation::default(),
+        };
         Self {
             inner: Arc::new(inner),
             proposer,
             fences: Vec::new(),
+            cluster: None,
+            ignores_task_fence: false,
             state,
             consistency: Consistency::Linearizable,
             under_lease: false,
@@ -287,62 +294,8 @@ impl<M: StateMachine> Client<M> {
         Self { proposer, ..self }
     }
 
-    /// Sends a command, and again while the machine is not ready for it.
-    async fn propose(&self, command: Bytes) -> Result<Outcome, quorate_store::Error> {
-        let mut retry = Retry::new(&**self.clock(), self.activation_timeout);
-        loop {
-            let outcome = Outcome(self.proposer.propose(M::NAME, command.clone()).await?.1);
-            if !retry.pause_after(&outcome).await {
-                return Ok(outdated::explain(&**self.store(), self.machine(), outcome).await);
-            }
-        }
-    }
-
-    /// Makes sure that every member can apply a command.
-    async fn admit(&self, since: u32) -> Result<(), Error> {
-        if self.inner.active.load(Ordering::Relaxed) >= since {
-            return Ok(());
-        }
-        // Boxed, so that the future of most commands stays small.
-        Box::pin(self.inner.activation(since, self.activation_timeout)).await?;
-        Ok(())
-    }
-}
-
-impl Inner {
-    /// Waits until a version is active.
-    async fn activation(&self, needed: u32, limit: Duration) -> Result<(), Error> {
-        let (machine, store) = (self.machine.name, &*self.store);
-        // The active version never falls, so a stale read is safe, and needs no round trip.
-        let stale = RangeRequest::key(self.machine.keys.active.clone()).serializable();
-        let stale = store.range(stale).await.map_err(unsent)?;
-        let mut active = stale.kvs.first().map_or(0, |kv| versions::parse(&kv.value));
-        let deadline = self.seams.clock.now() + limit;
-        while active < needed {
-            let versions = Versions::read(store).await.map_err(unsent)?;
-            active = versions.active(machine);
-            if active < needed {
-                let now = self.seams.clock.now();
-                if now >= deadline {
-                    if let Some(outdated) = outdated::describe(store, &self.machine).await {
-                        tracing::warn!(machine, "a command is refused, because {outdated}");
-                    }
-                    return Err(Error::Inactive { machine, needed, active });
-                }
-                // If the watch has failed, the next read reports why.
-                timeout(&*self.seams.clock, deadline - now, versions.changed(store)).await;
-            }
-        }
-        self.active.fetch_max(active, Ordering::Relaxed);
-        Ok(())
-    }
-}
-
-/// The failure of a read before the command was sent, which therefore was not applied.
-fn unsent(error: quorate_store::Error) -> quorate_store::Error {
-    match error.is_transient() && error.certainty() == Certainty::Unknown {
-        true => quorate_store::Error::unavailable(error.to_string()),
-        false => error,
+    pub(crate) fn activation(&self) -> &Activation {
+        &self.inner.activation
     }
 }
 

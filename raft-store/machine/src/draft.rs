@@ -10,7 +10,6 @@ use crate::reset::{Origin, Reset};
 use crate::schema::Catalog;
 use crate::source::{Source, Writes};
 use crate::tables::Accessed;
-use crate::tables::EqualKeys;
 use crate::time::Timestamp;
 use crate::wire::{Kind, Outcome};
 use quorate_types::limits::{MAX_REQUEST_BYTES, MAX_TXN_OPS};
@@ -26,9 +25,7 @@ pub(crate) struct Draft<'a> {
     pub(crate) version: u32,
     pub(crate) overlay: Overlay<'a>,
     pub(crate) accessed: Accessed,
-    pub(crate) equal_keys: EqualKeys,
     time: OnceCell<MachineTime>,
-    has_read_time: Cell<bool>,
     catalog: RefCell<Option<Rc<Catalog>>>,
     failure: OnceCell<Outcome>,
     failed_writes: Cell<usize>,
@@ -44,9 +41,7 @@ impl<'a> Draft<'a> {
             version,
             overlay: Overlay::new(source),
             accessed: Accessed::default(),
-            equal_keys: EqualKeys::default(),
             time: OnceCell::new(),
-            has_read_time: Cell::new(false),
             catalog: RefCell::new(None),
             failure: OnceCell::new(),
             failed_writes: Cell::new(0),
@@ -58,7 +53,6 @@ impl<'a> Draft<'a> {
     /// The command's time, for the application to see.
     pub(crate) fn now(&self) -> Timestamp {
         self.require_leader();
-        self.has_read_time.set(true);
         self.store_time();
         self.time()
     }
@@ -88,10 +82,10 @@ impl<'a> Draft<'a> {
         MachineTime::decode(self.overlay.get(&self.machine.keys.time).unwrap_or_default())
     }
 
-    /// What is recorded with the deadlines that the command sets.
+    /// What is recorded with a delay that the command sets.
     pub(crate) fn origin(&self) -> Origin {
         let resets = Reset::read(&self.overlay, &self.machine.keys).count;
-        Origin { time: self.time(), resets, has_read_time: self.has_read_time.get() }
+        Origin { time: self.time(), resets, is_delay: true }
     }
 
     /// Fails a command that is in the log; see [`crate::replay`].
@@ -184,6 +178,7 @@ impl<'a> Draft<'a> {
     pub(crate) fn finish(self) -> Result<Writes, Outcome> {
         let unchecked_key =
             if self.is_mending.get() { None } else { self.unchecked_key.into_inner() };
-        self.failure.into_inner().or(unchecked_key).map_or(Ok(self.overlay.into_writes()), Err)
+        let failure = self.failure.into_inner().or(unchecked_key).or(self.accessed.into_failure());
+        failure.map_or(Ok(self.overlay.into_writes()), Err)
     }
 }

@@ -110,6 +110,15 @@ pub enum Error {
         /// The machine's name.
         machine: &'static str,
     },
+    /// The idempotency keys that the machine has to keep have used up their share of the quota. The command had no effect.
+    #[error("the machine {machine:?} takes no new idempotency key now: {reason}")]
+    #[non_exhaustive]
+    TooManyKeys {
+        /// The machine's name.
+        machine: &'static str,
+        /// The sizes, and what to do.
+        reason: String,
+    },
     /// The command would have given two rows the same key in a unique index. It had no effect.
     #[error(
         "the machine {machine:?} cannot apply the command: another row of the table {table:?} has \
@@ -152,7 +161,7 @@ pub enum Error {
         /// What is wrong.
         reason: String,
     },
-    /// A key is too long, or the limit of a query is 0. The request had no effect.
+    /// A key is too long, the limit of a query is 0, or a request id has served another command. The request had no effect.
     #[error("invalid request to the machine {machine:?}: {reason}")]
     #[non_exhaustive]
     InvalidInput {
@@ -167,7 +176,8 @@ pub enum Error {
     /// A fence of the client no longer holds. The command had no effect.
     #[error(
         "the machine {machine:?} refuses the command, because a fence no longer holds: its \
-         grant, lock or term has ended, so stop the work that it protects"
+         grant, lock or term has ended, so stop the work that it protects. A command that needs no \
+         fence goes through `unfenced()`"
     )]
     #[non_exhaustive]
     Fenced {
@@ -200,7 +210,7 @@ impl Error {
     }
 
     /// Whether the request itself is at fault, as with HTTP's status 400: it is too large or cannot
-    /// be encoded, a key is too long or violates a unique index, or a cursor or limit is invalid.
+    /// be encoded, a key is too long or violates a unique index, a request id has served another command, or a cursor or limit is invalid.
     #[must_use]
     pub fn is_invalid_input(&self) -> bool {
         use quorate_store::Error::{TooLarge, TooManyOps};
@@ -214,13 +224,13 @@ impl Error {
         )
     }
 
-    /// Whether the same request may succeed later without being changed.
+    /// Whether the same request may succeed later, and is safe to repeat. A command that may have been applied is not.
     #[must_use]
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Store(error) => error.is_transient(),
             Self::Stale(cause) => cause.is_transient(),
-            Self::Inactive { .. } | Self::NotReady { .. } => true,
+            Self::Inactive { .. } | Self::NotReady { .. } | Self::TooManyKeys { .. } => true,
             _ => false,
         }
     }

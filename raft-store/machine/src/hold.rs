@@ -2,6 +2,7 @@
 //!
 //! A hold is stored like the announcement of an instance that supports no more and never stops.
 
+use crate::cluster_version::{self, CLUSTER_VERSION};
 use crate::keys::{HOLDS, hold};
 use crate::versions::Versions;
 use crate::{Client, Error, Machines, StateMachine};
@@ -86,6 +87,12 @@ impl Machines {
                     txn.success
                         .push(Op::put(machine.keys.active.clone(), machine.version.to_string()));
                 }
+            }
+            if cluster_version::is_supported()
+                && !self.is_empty()
+                && versions.active(cluster_version::NAME) < CLUSTER_VERSION
+            {
+                txn.success.push(Op::put(cluster_version::KEY, CLUSTER_VERSION.to_string()));
             }
             if txn.success.is_empty() || store.txn(txn).await?.succeeded {
                 return Ok(is_waiting.then_some(holds.revision));

@@ -4,6 +4,7 @@ use crate::announcement::instance_name;
 use crate::hold::held_machine;
 use crate::keys::INSTANCES;
 use crate::readiness::SchemaStatus;
+use crate::requests::{counters_key, key_usage};
 use crate::schema::Phase;
 use crate::{Error, Machines};
 use quorate_store::{Consistency, RangeRequest, Store};
@@ -22,9 +23,24 @@ pub struct Inspection {
     pub supported: BTreeMap<String, u32>,
     /// The migrations and builds of indexes that have not finished, each with the reason if it is stuck.
     pub unfinished: Vec<(String, Option<String>)>,
+    /// The bytes that the young idempotency keys take, and may take.
+    pub key_usage: Option<(u64, u64)>,
 }
 
 impl Machines {
+    /// The fields for which this process, as the leader, holds cluster version 7 back. Each is `machine/table: field`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn dropped_fields(&self) -> Vec<String> {
+        let mut all = Vec::new();
+        for machine in &self.all {
+            for (table, fields) in &*machine.dropped_fields.lock() {
+                all.extend(fields.iter().map(|field| format!("{}/{table}: {field}", machine.name)));
+            }
+        }
+        all
+    }
+
     /// Reads the state of the schemas of these machines.
     #[doc(hidden)]
     pub async fn inspect(&self, store: &dyn Store) -> Result<Vec<Inspection>, Error> {
@@ -63,7 +79,11 @@ impl Machines {
             let supported = instances.iter().map(|(instance, versions)| {
                 (instance.clone(), versions.get(machine.name).copied().unwrap_or(0))
             });
+            let counters =
+                store.range(RangeRequest::key(counters_key(&machine.keys.root))).await?.kvs.pop();
+            let now = self.clock().wall().into();
             inspections.push(Inspection {
+                key_usage: counters.and_then(|it| key_usage(&it.value, now, machine.key_retention)),
                 name: machine.name,
                 active: version,
                 is_held: holds.iter().any(|kv| held_machine(kv) == Some(machine.name)),

@@ -40,6 +40,12 @@ pub(crate) struct Keys {
     pub(crate) time: Bytes,
     /// The key of the latest reset of that time.
     pub(crate) reset: Bytes,
+    /// The prefix of the records of its sessions.
+    pub(crate) sessions: Bytes,
+    /// The key that says up to which session these records have expired.
+    pub(crate) expired_sessions: Bytes,
+    /// The prefix of the tombstones of all its reconcilers.
+    pub(crate) tombstones: Bytes,
 }
 
 impl Keys {
@@ -54,16 +60,20 @@ impl Keys {
             catalog: format!("{root}schema").into(),
             time: format!("{root}time").into(),
             reset: format!("{root}reset").into(),
+            sessions: format!("{root}requests/sessions/").into(),
+            expired_sessions: format!("{root}requests/expired").into(),
+            tombstones: format!("{root}removed/").into(),
             root,
         }
     }
 
-    /// Whether a key is the time, the catalog, a shape, or a part of the remembered requests.
+    /// Whether a key is the time, the catalog, a shape, a tombstone, or a part of the remembered requests.
     pub(crate) fn is_bookkeeping(&self, key: &[u8]) -> bool {
         let relative = key.strip_prefix(self.root.as_bytes()).unwrap_or_default();
         self.time == key
             || self.catalog == key
             || relative.starts_with(b"requests/")
+            || key.starts_with(&self.tombstones)
             || self.is_shape(key)
     }
 
@@ -88,6 +98,12 @@ impl Keys {
     /// The prefix of a table's rows.
     pub(crate) fn table(&self, name: &str) -> Bytes {
         [&self.tables, name, "/"].concat().into()
+    }
+
+    /// The prefix of a reconciler's tombstones.
+    pub(crate) fn tombstones_of(&self, reconciler: &str, table: &str) -> Bytes {
+        let names = quorate_codec::key::to_vec(&(reconciler, table)).expect("strings are keys");
+        [&self.tombstones[..], &names].concat().into()
     }
 
     /// The prefix of an index's entries.

@@ -22,8 +22,13 @@ const MAX_EVICTIONS: usize = 512;
 /// What the transaction and encryption may add to a write. An entry counts as this much, too.
 const WRITE_OVERHEAD: usize = 128;
 
-/// Adds the writes that keep a large answer at `key`, unless the command would then exceed its
-/// limits. The writes already have every answer up to [`MAX_REMEMBERED_OUTCOME`].
+/// Whether an answer counts towards the budget of the large ones.
+pub(crate) fn is_large(source: &dyn Source, answer: &Outcome, window: u64) -> bool {
+    let size = answer.0.len();
+    size > MAX_REMEMBERED_OUTCOME || size as u64 > TINY_BYTES.max(source.quota_share() / 8 / window)
+}
+
+/// Adds the writes that keep a large answer at `key`, unless the command would then exceed its limits.
 pub(crate) fn keep(
     source: &dyn Source,
     root: &str,
@@ -35,8 +40,7 @@ pub(crate) fn keep(
     let eighth = source.quota_share() / 8;
     let size = answer.0.len();
     let is_optional = size > MAX_REMEMBERED_OUTCOME;
-    let is_large = is_optional || size as u64 > TINY_BYTES.max(eighth / window);
-    if !is_large || is_optional && source.is_full() {
+    if !is_large(source, answer, window) || is_optional && source.is_full() {
         return;
     }
     let queue = prefixed(format!("{root}requests/large/").into());

@@ -50,6 +50,8 @@
 mod announcement;
 mod apply;
 mod client;
+mod cluster_version;
+mod delivery;
 mod draft;
 mod encode;
 mod error;
@@ -65,12 +67,14 @@ mod maintenance;
 mod member_proposer;
 mod memory;
 pub mod mirror;
+mod note;
 mod open_tables;
 #[doc(hidden)]
 pub mod operator;
 mod outdated;
 mod overlay;
 mod pace;
+mod pages;
 mod proposer;
 mod query;
 #[cfg(feature = "raft")]
@@ -82,6 +86,7 @@ mod requests;
 mod reset;
 mod row_writes;
 mod schema;
+mod sessions;
 mod source;
 mod span;
 mod state;

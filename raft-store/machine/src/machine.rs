@@ -3,6 +3,7 @@
 use crate::{Schema, State};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::time::Duration;
 
 /// A state machine whose commands run on the leader, and whose state every member has. Beside its tables, it has a
 /// built-in map with strings as keys. If you do not use that, implement [`TableMachine`](crate::TableMachine) instead.
@@ -17,9 +18,13 @@ pub trait StateMachine: Send + Sync + 'static {
     /// [`StateMachine::apply`] writes or returns. It becomes active once all members support it.
     const VERSION: u32 = 1;
 
-    /// How many request ids it remembers for [`crate::Client::execute_once`], from 1. A release may
+    /// How many request ids it remembers for [`crate::Client::execute_once`] however old they are, from 1. A release may
     /// change this without a new version.
     const REMEMBERED_REQUESTS: u64 = quorate_types::limits::REQUEST_WINDOW;
+
+    /// How long it keeps an [idempotency key](crate::Client::idempotency_key) at least. A release may change this without
+    /// a new version.
+    const IDEMPOTENCY_KEY_RETENTION: Duration = Duration::from_hours(1);
 
     /// What clients ask for.
     type Command: Serialize + DeserializeOwned + Send + 'static;

@@ -1,14 +1,15 @@
 //! The machines of a program.
 
 use crate::apply::Registered;
+use crate::cluster_version::{self, CLUSTER_VERSION};
 use crate::keys::is_name;
 use crate::maintenance::Monitors;
 use crate::{Client, Error, Proposer, RuntimeMetrics, StateMachine};
-use quorate_encryption::Encryption;
+use quorate_encryption::{EncryptedStore, Encryption};
 use quorate_seams::{Seams, SharedClock, SharedRandom, SystemClock};
 use quorate_store::SharedStore;
 use std::any::TypeId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -106,10 +107,38 @@ impl Machines {
         Ok(())
     }
 
-    /// The newest version that this program supports of each machine, by name.
+    /// The newest version that this program supports of each machine, by name. One more entry stands for the cluster version.
     #[must_use]
     pub fn versions(&self) -> BTreeMap<String, u32> {
-        self.all.iter().map(|machine| (machine.name.to_owned(), machine.version)).collect()
+        let own = self.all.iter().map(|machine| (machine.name, machine.version));
+        let cluster =
+            cluster_version::is_supported().then_some((cluster_version::NAME, CLUSTER_VERSION));
+        own.chain(cluster).map(|(name, version)| (name.to_owned(), version)).collect()
+    }
+
+    /// The names of the machines.
+    #[must_use]
+    pub fn names(&self) -> BTreeSet<&'static str> {
+        self.all.iter().map(|machine| machine.name).collect()
+    }
+
+    /// The reconcilers that this process has started, each as `machine/name`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn started_reconcilers(&self) -> BTreeSet<String> {
+        let of_machine = |machine: &Arc<Registered>| {
+            let name = machine.name;
+            machine.reconcilers.names().into_iter().map(move |own| format!("{name}/{own}"))
+        };
+        self.all.iter().flat_map(of_machine).collect()
+    }
+
+    /// A store that decrypts what the commands have written to `raw`.
+    pub(crate) fn decrypting(&self, raw: SharedStore) -> SharedStore {
+        match self.cipher.clone() {
+            Some(Cipher { keys, random }) => Arc::new(EncryptedStore::new(raw, keys, random)),
+            None => raw,
+        }
     }
 
     /// A client that reads from `store` and sends commands to `proposer`. It is cheap to make.

@@ -8,16 +8,14 @@
 //! writes it again, which fails that transaction if it is still to come.
 
 use crate::apply::{Registered, Unsupported, check_size, check_writes, ops};
-use crate::machines::Cipher;
 use crate::pace::{MachineTime, Pace};
 use crate::source::{Source, Writes};
 use crate::span::{Direction, Span};
 use crate::versions::Versions;
 use crate::wire::Envelope;
-use crate::{Error, Machines, Proposer};
+use crate::{Error, Machines, Proposer, cluster_version};
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt};
-use quorate_encryption::EncryptedStore;
 use quorate_macros::async_impl;
 use quorate_seams::{Monotonic, SharedClock, Task, WallTime, spawn};
 use quorate_store::{
@@ -43,17 +41,14 @@ impl Machines {
     /// As [`Machines::check`] and [`crate::check_versions`], or [`Error::Incompatible`].
     pub async fn in_memory(&self, store: SharedStore) -> Result<Arc<dyn Proposer>, Error> {
         self.check()?;
-        let store: SharedStore = match self.cipher.clone() {
-            Some(Cipher { keys, random }) => Arc::new(EncryptedStore::new(store, keys, random)),
-            None => store,
-        };
+        let store = self.decrypting(store);
         Versions::read(&*store).await?.check(&self.versions())?;
         self.check_keys(&*store).await?;
         let held_at = self.activate_unheld(&*store).await?;
         let machines = self.all.iter().map(|it| (Arc::clone(it), Mutex::default())).collect();
         let proposer: Arc<dyn Proposer> =
             Arc::new(InMemory { store: Arc::clone(&store), clock: self.clock(), machines });
-        let maintenance = self.maintain(&store, &proposer);
+        let maintenance = self.maintain(&store, &store, &proposer);
         let activation = self.clone().activate_later(store, held_at);
         let maintenance = spawn(async move {
             futures::future::join(maintenance, activation).await;
@@ -79,6 +74,15 @@ pub(crate) struct Replica {
 }
 
 impl Replica {
+    /// Makes a version of a machine active, in a cluster of this release.
+    pub(crate) fn activate(&mut self, machine: &Registered, version: u32) {
+        self.keys.insert(machine.keys.active.clone().into(), version.to_string().into());
+        self.keys.insert(
+            cluster_version::KEY.into(),
+            cluster_version::CLUSTER_VERSION.to_string().into(),
+        );
+    }
+
     pub(crate) fn write(&mut self, writes: Writes, revision: Revision) {
         for (key, json) in writes {
             self.loaded.remove(&key);
@@ -289,8 +293,11 @@ impl InMemory {
 
     async fn load(&self, machine: &Registered, marker: &str) -> Result<Cached, StoreError> {
         let keys = &machine.keys;
-        let reads =
-            [RangeRequest::key(keys.active.clone()), RangeRequest::prefix(keys.root.clone())];
+        let reads = [
+            RangeRequest::key(keys.active.clone()),
+            RangeRequest::key(cluster_version::KEY),
+            RangeRequest::prefix(keys.root.clone()),
+        ];
         let done = self.store.txn(Txn::ops(reads.map(Op::Range))).await?;
         let found = done.responses.into_iter().flat_map(|response| match response {
             OpResponse::Range(found) => found.kvs,

@@ -192,16 +192,9 @@ impl Operator {
         };
         let body = quorate_codec::to_vec(&edit)
             .map_err(|error| Error::Encode { machine, source: error.into_serde() })?;
-        let command = Envelope {
-            mode: Mode::Edit,
-            since: 1,
-            sender: self.machine.version,
-            id: None,
-            fences: Vec::new(),
-            subjects: Vec::new(),
-            body: &body,
-        };
-        let outcome = Outcome(self.proposer.propose(machine, command.to_bytes()).await?.1);
+        let command = Envelope::of_runtime(Mode::Edit, self.machine.version, &body).to_bytes();
+        let proposed = self.proposer.propose(machine, command).await;
+        let outcome = Outcome(proposed.map_err(quorate_store::Error::of_write)?.1);
         match outcome.kind() {
             Kind::Response => Ok(Edited::Done),
             Kind::Rejection => Ok(Edited::Changed),
@@ -232,7 +225,7 @@ impl Operator {
     /// By the first type that takes all of the JSON.
     fn encode(&self, table: &str, json: &str, old: &[u8]) -> Result<Vec<u8>, Error> {
         let schema = &self.machine.schema;
-        let removed = schema.removed_fields.get(table).map_or(&[][..], Vec::as_slice);
+        let removed = schema.removed_fields(table);
         let mut first_reason = None;
         for candidate in schema.json_types(table) {
             match self.guarded(|| candidate.parse_row(json, old, removed)) {

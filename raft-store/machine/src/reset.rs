@@ -13,7 +13,7 @@ use bytes::{Buf, BufMut, Bytes};
 use quorate_types::Revision;
 use std::time::Duration;
 
-/// A deadline that may or may not stem from the wrong time is moved if it is nearer to that time than
+/// A deadline of an earlier release that may or may not stem from the wrong time is moved if it is nearer to that time than
 /// the difference divided by this. A fixed date falls there only by chance.
 const NEAR: u32 = 10;
 
@@ -47,8 +47,8 @@ pub(crate) struct Origin {
     pub(crate) time: Timestamp,
     /// How many resets had begun.
     pub(crate) resets: u32,
-    /// Whether it had read the time. If not, the deadline came with the command or from a row.
-    pub(crate) has_read_time: bool,
+    /// Whether the deadline was counted from the time. Release 0.5 has set this whenever the command had read the time.
+    pub(crate) is_delay: bool,
 }
 
 impl Reset {
@@ -79,7 +79,7 @@ impl Reset {
         if !self.is_running() || !self.stems_from_wrong_time(source, key, old) {
             return None;
         }
-        let origin = Origin { time: self.to, resets: self.count, has_read_time: false };
+        let origin = Origin { time: self.to, resets: self.count, is_delay: false };
         Some(Deadline { time: old.time.before(self.difference()), origin: Some(origin) })
     }
 
@@ -92,7 +92,7 @@ impl Reset {
         };
         let was_set_meanwhile =
             origin.resets.wrapping_add(1) == self.count && origin.time > self.since;
-        was_set_meanwhile && (origin.has_read_time || is_near)
+        was_set_meanwhile && (origin.is_delay || is_near)
     }
 
     fn decode(mut bytes: Bytes) -> Option<Self> {
@@ -117,16 +117,19 @@ impl Deadline {
         if let Some(origin) = self.origin {
             bytes.put_slice(&origin.time.to_bytes());
             bytes.put_u32(origin.resets);
-            bytes.put_u8(origin.has_read_time.into());
+            bytes.put_u8(origin.is_delay.into());
         }
         bytes.into()
     }
 }
 
 impl Origin {
+    /// That of a fixed date. No wrong time is this early, so no reset moves the date.
+    pub(crate) const DATE: Self = Self { time: Timestamp::EPOCH, resets: 0, is_delay: false };
+
     fn decode(mut bytes: Bytes) -> Option<Self> {
         let time = Timestamp::take(&mut bytes)?;
         let resets = bytes.try_get_u32().ok()?;
-        Some(Self { time, resets, has_read_time: bytes.try_get_u8().ok()? != 0 })
+        Some(Self { time, resets, is_delay: bytes.try_get_u8().ok()? != 0 })
     }
 }

@@ -6,19 +6,32 @@ use crate::{AsKey, Error, StateMachine, TableClient};
 use quorate_codec::{Key, tagged, unknown_fields};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::collections::BTreeSet;
 
 /// # Writes
 ///
 /// These need a table that the machine has [opened](crate::Schema::open). Each is applied once and retried as by
-/// [`crate::Client::execute_once`], under the [fences](crate::Client::fenced) of the client.
+/// [`crate::Client::execute`], under the [fences](crate::Client::fenced) of the client.
 impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableClient<M, K, V> {
     /// Inserts or replaces a row, and updates the table's indexes.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the table is not open, [`Error::Duplicate`], or as [`crate::Client::execute_once`].
+    /// [`Error::Refused`] if the table is not open, [`Error::Duplicate`], [`Error::NotReady`] if the stored row has a field
+    /// that `V` does not know, or as [`crate::Client::execute`].
     pub async fn insert(&self, key: &(impl AsKey<K> + ?Sized), row: &V) -> Result<(), Error> {
-        self.write(&owned::<M, K>(key)?, Condition::Any, Some(self.encode(row)?)).await?;
-        Ok(())
+        let key = owned::<M, K>(key)?;
+        let row = self.encode(row)?;
+        // The leader may know more fields than this release, so it returns a stored row that has other ones.
+        let mut known = BTreeSet::new();
+        loop {
+            let outcome =
+                self.write(&key, Condition::Dropping(known.clone()), Some(row.clone())).await?;
+            if outcome.kind() == Kind::Response {
+                return Ok(());
+            }
+            self.check_fields(&key, outcome.body())?;
+            known.extend(unknown_fields::missing_names(outcome.body(), &row));
+        }
     }
 
     /// Removes a row, and returns whether there was one.
@@ -30,8 +43,7 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
     }
 
     /// Replaces a row by `new` if it is equal to `expected`, and returns whether it was. `None` stands for no row, so
-    /// this also inserts a row only if its key is free, and removes one only if it is unchanged. Fields of a table's row that `V`
-    /// does not know are kept.
+    /// this also inserts a row only if its key is free, and removes one only if it is unchanged.
     ///
     /// # Errors
     /// As [`TableClient::insert`], and [`Error::Query`] if the stored row cannot be decoded.
@@ -46,10 +58,9 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
     {
         let key = owned::<M, K>(key)?;
         let new = new.map(|row| self.encode(row)).transpose()?;
-        let mut row = new.clone();
         let mut stored = expected.map(|row| self.encode(row)).transpose()?;
         loop {
-            let outcome = self.write(&key, Condition::of(stored.as_deref()), row).await?;
+            let outcome = self.write(&key, Condition::of(stored.as_deref()), new.clone()).await?;
             if outcome.kind() == Kind::Response {
                 return Ok(true);
             }
@@ -61,7 +72,9 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
             {
                 return Ok(false);
             }
-            row = new.as_deref().map(|new| self.with_unknown_fields(found, new)).transpose()?;
+            if new.is_some() {
+                self.check_fields(&key, found)?;
+            }
             stored = Some(found.to_vec());
         }
     }
@@ -70,7 +83,7 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
     async fn write(
         &self,
         key: &K,
-        condition: Condition,
+        mut condition: Condition,
         row: Option<Vec<u8>>,
     ) -> Result<Outcome, Error> {
         let machine = M::NAME;
@@ -81,27 +94,37 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
             );
             return Err(Error::Refused { machine, reason });
         }
+        if matches!(condition, Condition::Dropping(_)) && !self.takes_dropping().await {
+            condition = Condition::Any;
+        }
         let key = quorate_codec::to_vec(key).map_err(unencodable::<M>)?;
         let write = RowWrite { table: table.to_owned(), key, condition, row };
         let body = quorate_codec::to_vec(&write).map_err(unencodable::<M>)?;
-        let plain = Envelope::new::<M>(M::VERSION, &self.client.fences, &body);
+        let fences = self.client.fences();
         let command =
-            Envelope { mode: Mode::Row, id: Some(self.client.request_id()), ..plain }.to_bytes();
-        let outcome = self.client.send_once(M::VERSION, &command, &command).await?;
+            Envelope { mode: Mode::Row, ..Envelope::new::<M>(M::VERSION, &fences, &body) };
+        let outcome = self.client.deliver(command).await?;
         match outcome.kind() {
             Kind::Response | Kind::Rejection => Ok(outcome),
             _ => Err(outcome.error(machine)),
         }
     }
 
-    /// The new row, with the fields of the stored one that this release does not know.
-    fn with_unknown_fields(&self, stored: &[u8], new: &[u8]) -> Result<Vec<u8>, Error> {
-        if self.table.is_map() {
-            return Ok(new.to_vec());
+    /// Whether every leader knows [`Condition::Dropping`]. If the cluster does not tell, the write reports why.
+    async fn takes_dropping(&self) -> bool {
+        if !self.client.has_sessions() {
+            drop(self.client.admit(0, self.client.clock().now()).await);
         }
-        let removed = self.client.machine().schema.removed_fields.get(self.table.name());
-        let kept = unknown_fields::keep::<V>(stored, new, removed.map_or(&[], Vec::as_slice));
-        Ok(kept.map_err(unencodable::<M>)?.unwrap_or_else(|| new.to_vec()))
+        self.client.has_sessions() && !self.table.is_map()
+    }
+
+    /// Fails if replacing a stored row would drop a field that this release does not know.
+    fn check_fields(&self, key: &K, stored: &[u8]) -> Result<(), Error> {
+        let removed = self.client.machine().schema.removed_fields(self.table.name());
+        let Some(field) = self.table.unknown_fields(stored, removed).into_iter().next() else {
+            return Ok(());
+        };
+        Err(self.table.dropped_field(&format!("{key:?}"), &field).error(M::NAME))
     }
 
     fn encode(&self, row: &V) -> Result<Vec<u8>, Error> {

@@ -3,6 +3,7 @@
 use crate::{Schema, State, StateMachine};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::time::Duration;
 
 /// A state machine that keeps its state in [`Table`](crate::Table)s. Its commands run on the leader, and every member has
 /// its state. Commands and answers are encoded as MessagePack.
@@ -17,9 +18,13 @@ pub trait TableMachine: Sized + Send + Sync + 'static {
     /// [`TableMachine::apply`] writes or returns. It becomes active once all members support it.
     const VERSION: u32 = 1;
 
-    /// How many request ids it remembers for [`crate::Client::execute_once`], from 1. A release may
+    /// How many request ids it remembers for [`crate::Client::execute_once`] however old they are, from 1. A release may
     /// change this without a new version.
     const REMEMBERED_REQUESTS: u64 = quorate_types::limits::REQUEST_WINDOW;
+
+    /// How long it keeps an [idempotency key](crate::Client::idempotency_key) at least. A release may change this without
+    /// a new version.
+    const IDEMPOTENCY_KEY_RETENTION: Duration = Duration::from_hours(1);
 
     /// What clients ask for.
     type Command: Serialize + DeserializeOwned + Send + 'static;
@@ -60,6 +65,7 @@ impl<M: TableMachine> StateMachine for M {
     const NAME: &'static str = <M as TableMachine>::NAME;
     const VERSION: u32 = <M as TableMachine>::VERSION;
     const REMEMBERED_REQUESTS: u64 = <M as TableMachine>::REMEMBERED_REQUESTS;
+    const IDEMPOTENCY_KEY_RETENTION: Duration = <M as TableMachine>::IDEMPOTENCY_KEY_RETENTION;
     type Command = <M as TableMachine>::Command;
     type Response = <M as TableMachine>::Response;
     type Rejection = <M as TableMachine>::Rejection;

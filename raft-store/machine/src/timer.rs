@@ -3,14 +3,14 @@
 use crate::AsKey;
 use crate::draft::Draft;
 use crate::keys::assert_name;
-use crate::reset::Reset;
+use crate::reset::{Origin, Reset};
 use crate::schema::{Access, DeclaredTimer};
 use crate::time::Timestamp;
 use bytes::Bytes;
 use quorate_codec::Key;
 use std::fmt;
 use std::marker::PhantomData;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 /// The name of a durable timer, which has at most one deadline for each key of type `K`.
 ///
@@ -49,23 +49,32 @@ impl<K> Timer<K> {
 }
 
 impl<'a, K: Key> TimerHandle<'a, K> {
-    /// Sets or moves the deadline of a key. It is rounded up to a millisecond, and one in the past
-    /// counts as now.
-    pub fn set(&self, key: &(impl AsKey<K> + ?Sized), deadline: SystemTime) {
+    /// Sets or moves the deadline of a key to a delay from now, rounded up to a millisecond. If the machine's time is wrong,
+    /// a [reset](crate::Client::reset_time) moves the deadline along, so that the delay stays the same.
+    #[doc(alias = "set")]
+    pub fn set_after(&self, key: &(impl AsKey<K> + ?Sized), delay: Duration) {
+        self.set_deadline(key, self.draft.now() + delay, self.draft.origin());
+    }
+
+    /// Sets or moves the deadline of a key to a date, rounded up to a millisecond. No reset of the time moves a date. One in
+    /// the past counts as now.
+    #[doc(alias = "set")]
+    pub fn set_at(&self, key: &(impl AsKey<K> + ?Sized), date: SystemTime) {
+        let deadline = Timestamp::ceiling(date);
+        // A timer that sets itself to a time in the past would otherwise starve all others.
+        if deadline < self.draft.time() {
+            return self.set_after(key, Duration::ZERO);
+        }
+        self.set_deadline(key, deadline, Origin::DATE);
+    }
+
+    fn set_deadline(&self, key: &(impl AsKey<K> + ?Sized), deadline: Timestamp, origin: Origin) {
         if let Some(timer) = self.declared
             && self.draft.admit_write()
             && self.draft.check(timer.keyed.check(self.draft, Access::Insert)).is_some()
-            && let Some(encoded) = self.draft.check(timer.deadlines.encode_borrowed(key))
+            && let Some(key) = self.draft.check(timer.deadlines.encode_checked(key))
         {
-            let key = timer.deadlines.locate(self.draft, key, encoded);
-            let mut deadline = Timestamp::ceiling(deadline);
-            // A timer that sets itself to a time in the past would otherwise starve all others.
-            if deadline < self.draft.time() {
-                deadline = self.draft.time();
-                // It has to stay due, even if the leader's clock is set back.
-                self.draft.store_time();
-            }
-            timer.set(self.draft, &key, deadline, 0);
+            timer.set(self.draft, &key, deadline, origin, 0);
         }
     }
 
@@ -93,8 +102,7 @@ impl<'a, K: Key> TimerHandle<'a, K> {
     fn locate(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<(&'a DeclaredTimer, Bytes)> {
         let timer = self.declared?;
         self.draft.check(timer.keyed.check(self.draft, Access::Read))?;
-        let encoded = self.draft.check(timer.deadlines.encode(key))?;
-        Some((timer, timer.deadlines.locate(self.draft, key, encoded)))
+        Some((timer, self.draft.check(timer.deadlines.encode(key))?))
     }
 }
 

@@ -2,15 +2,17 @@
 //!
 //! | part of a command | bytes |
 //! |---|---|
-//! | flags | one: [`HAS_ID`], [`HAS_FENCES`], and its [`Mode`] |
+//! | flags | one: [`HAS_ID`], [`HAS_FENCES`], [`IN_SESSION`], [`IS_KEY`], and its [`Mode`] |
 //! | the version that it needs, and that of its sender | 4 each |
 //! | the request id, if any | 16 random ones, and 8 for a revision |
+//! | the place in a session, if any | 16 for the session, 4 for the sender, 8 for the number, and 1 that is 1 for a repetition |
 //! | the fences, if any | their number, then each key and value after its length; 8 for each number |
 //! | with fences, their subjects | their number, then each key after its length, and its create revision; 8 for each number |
 //! | the body | the rest, see [`crate::encode`] |
 //!
 //! Numbers are big-endian. An outcome is an encoded answer or text, followed by a byte for its [`Kind`].
 
+use crate::sessions::{Sequence, SessionId};
 use crate::{Error, Fence, RequestId, StateMachine, encode};
 use bytes::{Buf, BufMut, Bytes};
 use quorate_codec::tagged;
@@ -18,8 +20,11 @@ use quorate_types::Revision;
 
 const HAS_ID: u8 = 1;
 const HAS_FENCES: u8 = 2;
-/// What precedes the body of a command with a request id and no fence.
-const HEADER_BYTES: usize = 33;
+const IN_SESSION: u8 = 16;
+/// The request id is an idempotency key.
+const IS_KEY: u8 = 32;
+/// What precedes the body of a command in a session, without a fence.
+const HEADER_BYTES: usize = 38;
 
 /// How a command is to be run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +36,8 @@ pub(crate) enum Mode {
     Row = 8,
     /// The body is an operator's change of a row in any declared table; see [`crate::tables::RowEdit`].
     Edit = 12,
+    /// The body is something that the runtime has found out; see [`crate::note::Note`].
+    Note = 64,
 }
 
 /// Why bytes that are no [`Envelope`] are refused.
@@ -45,6 +52,7 @@ pub(crate) struct Envelope<'a> {
     /// The sender's [`StateMachine::VERSION`].
     pub(crate) sender: u32,
     pub(crate) id: Option<RequestId>,
+    pub(crate) sequence: Option<Sequence>,
     /// Keys, and the values that they must have.
     pub(crate) fences: Vec<(&'a [u8], &'a [u8])>,
     /// The fences' subjects: keys, and the create revisions that they must have.
@@ -53,33 +61,56 @@ pub(crate) struct Envelope<'a> {
 }
 
 impl<'a> Envelope<'a> {
-    pub(crate) fn encode<M: StateMachine>(
-        command: &M::Command,
-        id: Option<RequestId>,
-        fences: &[Fence],
-    ) -> Result<Bytes, Error> {
-        let body = encode::command::<M>(command)
-            .map_err(|source| Error::Encode { machine: M::NAME, source })?;
-        Ok(Envelope { id, ..Envelope::new::<M>(since::<M>(command), fences, &body) }.to_bytes())
+    /// A plain command that is sent only once.
+    pub(crate) fn encode<M: StateMachine>(command: &M::Command) -> Result<Bytes, Error> {
+        Ok(Envelope::new::<M>(since::<M>(command), &[], &body::<M>(command)?).to_bytes())
     }
 
-    /// A plain command without a request id.
+    /// A plain command without a request id or a session.
     pub(crate) fn new<M: StateMachine>(since: u32, fences: &'a [Fence], body: &'a [u8]) -> Self {
         let subjects = fences.iter().filter_map(Fence::subject).collect();
         let fences = fences.iter().map(|fence| (&fence.key()[..], &fence.value()[..])).collect();
-        Self { mode: Mode::Plain, since, sender: M::VERSION, id: None, fences, subjects, body }
+        Self { since, fences, subjects, ..Self::of_runtime(Mode::Plain, M::VERSION, body) }
+    }
+
+    /// A command that every version of a machine takes.
+    pub(crate) fn of_runtime(mode: Mode, sender: u32, body: &'a [u8]) -> Self {
+        Self {
+            mode,
+            since: 1,
+            sender,
+            id: None,
+            sequence: None,
+            fences: Vec::new(),
+            subjects: Vec::new(),
+            body,
+        }
     }
 
     pub(crate) fn decode(mut bytes: &'a [u8]) -> Option<Self> {
         let flags = bytes.try_get_u8().ok()?;
-        let mut modes = [Mode::Plain, Mode::Waiting, Mode::Row, Mode::Edit].into_iter();
-        let mode = modes.find(|mode| *mode as u8 == flags & !(HAS_ID | HAS_FENCES))?;
+        let mut modes = [Mode::Plain, Mode::Waiting, Mode::Row, Mode::Edit, Mode::Note].into_iter();
+        let mode = modes
+            .find(|mode| *mode as u8 == flags & !(HAS_ID | HAS_FENCES | IN_SESSION | IS_KEY))?;
         let since = bytes.try_get_u32().ok()?;
         let sender = bytes.try_get_u32().ok()?;
         let mut id = None;
         if flags & HAS_ID != 0 {
             let random = bytes.try_get_u128().ok()?;
-            id = Some(RequestId { random, created: Revision(bytes.try_get_i64().ok()?) });
+            let created = Revision(bytes.try_get_i64().ok()?);
+            id = Some(RequestId { random, created, is_key: flags & IS_KEY != 0 });
+        }
+        let mut sequence = None;
+        if flags & IN_SESSION != 0 {
+            sequence = Some(Sequence {
+                session: SessionId {
+                    created: bytes.try_get_u64().ok()?,
+                    random: bytes.try_get_u64().ok()?,
+                },
+                sender: bytes.try_get_u32().ok()?,
+                number: bytes.try_get_u64().ok()?,
+                is_repetition: bytes.try_get_u8().ok()? != 0,
+            });
         }
         let mut fences = Vec::new();
         let mut subjects = Vec::new();
@@ -91,7 +122,7 @@ impl<'a> Envelope<'a> {
                 subjects.push((take_sized(&mut bytes)?, Revision(bytes.try_get_i64().ok()?)));
             }
         }
-        Some(Self { mode, since, sender, id, fences, subjects, body: bytes })
+        Some(Self { mode, since, sender, id, sequence, fences, subjects, body: bytes })
     }
 
     pub(crate) fn to_bytes(&self) -> Bytes {
@@ -100,9 +131,17 @@ impl<'a> Envelope<'a> {
         bytes.put_u32(self.since);
         bytes.put_u32(self.sender);
         if let Some(id) = self.id {
-            bytes[0] |= HAS_ID;
+            bytes[0] |= if id.is_key { HAS_ID | IS_KEY } else { HAS_ID };
             bytes.put_u128(id.random);
             bytes.put_i64(id.created.0);
+        }
+        if let Some(Sequence { session, sender, number, is_repetition }) = self.sequence {
+            bytes[0] |= IN_SESSION;
+            bytes.put_u64(session.created);
+            bytes.put_u64(session.random);
+            bytes.put_u32(sender);
+            bytes.put_u64(number);
+            bytes.put_u8(is_repetition.into());
         }
         if !self.fences.is_empty() {
             bytes[0] |= HAS_FENCES;
@@ -131,6 +170,11 @@ fn take_sized<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     bytes.split_off(..length)
 }
 
+/// The body of a command of the application.
+pub(crate) fn body<M: StateMachine>(command: &M::Command) -> Result<Vec<u8>, Error> {
+    encode::command::<M>(command).map_err(|source| Error::Encode { machine: M::NAME, source })
+}
+
 /// The version that a command needs.
 pub(crate) fn since<M: StateMachine>(command: &M::Command) -> u32 {
     M::since(command).max(1)
@@ -149,6 +193,10 @@ pub(crate) enum Kind {
     NotReady = 17,
     Stuck = 18,
     InvalidInput = 19,
+    /// The machine has no room for another idempotency key.
+    TooManyKeys = 20,
+    /// The session has expired, and the command was not run. The body is the least `created` of a new session.
+    Expired = 21,
     /// A rejection in [`Mode::Waiting`].
     Blocked = 32,
 }
@@ -171,7 +219,7 @@ impl Outcome {
     /// Whether the command has yet to get its turn, after an index build or a migration. Its request
     /// id is not used up.
     pub(crate) fn is_provisional(&self) -> bool {
-        matches!(self.kind(), Kind::NotReady | Kind::Stuck)
+        matches!(self.kind(), Kind::NotReady | Kind::Stuck | Kind::TooManyKeys)
     }
 
     pub(crate) fn text(&self) -> String {
@@ -190,6 +238,8 @@ impl Outcome {
             Some(6 | 17) => Kind::NotReady,
             Some(18) => Kind::Stuck,
             Some(19) => Kind::InvalidInput,
+            Some(20) => Kind::TooManyKeys,
+            Some(21) => Kind::Expired,
             Some(32) => Kind::Blocked,
             _ => Kind::Forgotten,
         }
@@ -216,7 +266,8 @@ impl Outcome {
         let reason = self.text();
         match self.kind() {
             Kind::Panicked => Error::Panicked { machine, message: reason },
-            Kind::Forgotten => Error::Forgotten { machine },
+            Kind::Forgotten | Kind::Expired => Error::Forgotten { machine },
+            Kind::TooManyKeys => Error::TooManyKeys { machine, reason },
             Kind::Duplicate => {
                 let (table, index) = reason.split_once('/').unwrap_or_default();
                 Error::Duplicate { machine, table: table.to_owned(), index: index.to_owned() }

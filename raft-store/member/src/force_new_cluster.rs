@@ -48,7 +48,8 @@ fn force(options: &MemberOptions, addr: String, seams: &Seams) -> Result<(), Err
     let alone = ClusterMember::new(options.id, addr, Role::Voter);
     // A send fails only after this function has returned with an error.
     let done = Box::new(move |result| drop(told.send(result)));
-    let appended = quorate_raft::force_new_cluster(&log, &alone, done).map_err(Error::io(&path));
+    let appended = quorate_raft::force_new_cluster(&log, &alone, seams.clock.wall(), done)
+        .map_err(Error::io(&path));
     // This waits for the write, also in a simulation, which has no other thread.
     log.close();
     appended?;

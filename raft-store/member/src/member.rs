@@ -176,7 +176,13 @@ impl Member {
         }
         let measured = Arc::new(MeasuredTransport { transport, clock, times });
         let parts = Parts { log, state: Arc::clone(&state), transport: measured, seams };
-        let core = MemberStore::start_within(raft, parts, options.quota_or_default()).await?;
+        let version = if options.defers_cluster_version {
+            quorate_mvcc::OLDEST_VERSION
+        } else {
+            quorate_mvcc::supported_version()
+        };
+        let core =
+            MemberStore::start_up_to(raft, parts, options.quota_or_default(), version).await?;
         Ok((core, state, dir))
     }
 

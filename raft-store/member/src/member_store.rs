@@ -20,7 +20,9 @@ use crate::watching::Watches;
 use crate::{idle_flush, sweep};
 use quorate_auth::SimpleTokens;
 use quorate_log::RaftLog;
-use quorate_mvcc::{AuthGate, HashKv, History, Mvcc, OLDEST_VERSION, ReadBudget};
+use quorate_mvcc::{
+    AuthGate, HashKv, History, Mvcc, OLDEST_VERSION, ReadBudget, supported_version,
+};
 use quorate_raft::{Consensus, Flow, Follower, Inbound, Options, Parts};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, TaskSet, spawn_blocking, timeout};
@@ -44,6 +46,8 @@ pub struct MemberStore {
 pub(crate) struct Inner {
     pub(crate) options: Options,
     pub(crate) quota: Quota,
+    /// The highest cluster version that this member commits by itself.
+    pub(crate) automatic_version: u8,
     pub(crate) space_recovery: Arc<SpaceRecovery>,
     pub(crate) maintenance: StateMaintenance,
     /// Held while this member's alarm is being raised, so that only one request does it.
@@ -83,20 +87,31 @@ impl MemberStore {
     ///
     /// # Errors
     /// As [`Consensus::start`].
-    #[quorate_macros::boxed]
     pub async fn start_within(
         options: Options,
         parts: Parts,
         quota: Quota,
     ) -> Result<Self, quorate_raft::Error> {
+        Self::start_up_to(options, parts, quota, supported_version()).await
+    }
+
+    /// As [`MemberStore::start_within`]. As the leader, the member raises the cluster version only as far as given.
+    #[quorate_macros::boxed]
+    pub(crate) async fn start_up_to(
+        options: Options,
+        parts: Parts,
+        quota: Quota,
+        automatic_version: u8,
+    ) -> Result<Self, quorate_raft::Error> {
         let span = tracing::debug_span!("member", id = %options.id);
-        Self::assemble(options, parts, quota).instrument(span).await
+        Self::assemble(options, parts, quota, automatic_version).instrument(span).await
     }
 
     async fn assemble(
         options: Options,
         parts: Parts,
         quota: Quota,
+        automatic_version: u8,
     ) -> Result<Self, quorate_raft::Error> {
         let (log, state, seams) =
             (parts.log.clone(), Arc::clone(&parts.state), parts.seams.clone());
@@ -135,6 +150,7 @@ impl MemberStore {
             tasks.spawn(recovery_task.run(weak).in_current_span());
         }
         let version_monitor = VersionMonitor {
+            target: automatic_version,
             member: options.id,
             consensus: consensus.clone(),
             clock: Arc::clone(&seams.clock),
@@ -167,6 +183,7 @@ impl MemberStore {
             gate,
             watches,
             budget,
+            automatic_version,
             counters: Counters::default(),
             status,
             failure: OnceLock::new(),
@@ -277,6 +294,29 @@ impl MemberStore {
         let visited =
             visited.ok_or_else(|| Error::Fatal { reason: "reading the state panicked".into() });
         Ok(visited??)
+    }
+
+    /// Makes this member stand aside. If it leads, it hands over to a voter that has caught up and does not stand aside.
+    #[doc(hidden)]
+    #[quorate_macros::boxed]
+    pub async fn decline_leadership(&self) {
+        let consensus = &self.inner.consensus;
+        consensus.stand_aside();
+        let silent = self.silent_followers();
+        let is_voter = |id| {
+            self.members().iter().any(|it| it.id == id && it.role == quorate_raft::Role::Voter)
+        };
+        let fit = consensus.followers().into_iter().filter(|it| {
+            it.id != self.id()
+                && is_voter(it.id)
+                && !silent.contains(&it.id)
+                && !consensus.is_poor_heir(it.id)
+        });
+        if let Some(heir) = fit.max_by_key(|it| it.matched)
+            && consensus.is_leading()
+        {
+            self.transfer_leadership(heir.id).await;
+        }
     }
 
     /// Checkpoints the leases and hands leadership to another voter. Does nothing if this member

@@ -74,6 +74,9 @@ pub struct MemberOptions {
     pub when_full: WhenFull,
     /// Commands defined by the application; they must be the same on every member of the cluster.
     pub machines: Machines,
+    /// Whether the cluster version rises only by [`crate::MemberStore::begin_cluster_version`].
+    #[doc(hidden)]
+    pub defers_cluster_version: bool,
     pub(crate) platform: Option<Arc<dyn Platform>>,
 }
 
@@ -104,6 +107,7 @@ impl MemberOptions {
             quota_bytes: 0,
             when_full: WhenFull::default(),
             machines: Machines::default(),
+            defers_cluster_version: false,
             platform: None,
         }
     }

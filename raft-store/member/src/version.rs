@@ -3,11 +3,12 @@
 //!
 //! Invariant: it rises above [`OLDEST_VERSION`] only when all members, including learners, respond
 //! and support the new version. Members that do not support the oldest version are refused, so a
-//! leader commits that one without asking.
+//! leader commits that one without asking. Where processes other than the members count too, the caller decides
+//! instead: see [`MemberStore::begin_cluster_version`].
 
 use crate::member_store::MemberStore;
 use bytes::Bytes;
-use quorate_mvcc::{Mvcc, OLDEST_VERSION, begin_version, supported_version};
+use quorate_mvcc::{Mvcc, OLDEST_VERSION, begin_version};
 use quorate_raft::{Attempt, Consensus};
 use quorate_seams::SharedClock;
 use quorate_store::Error;
@@ -29,9 +30,16 @@ impl MemberStore {
     #[quorate_macros::boxed]
     pub async fn update_cluster_version(&self) {
         let version = self.cluster_version();
-        if version < supported_version() && self.consensus().is_leading() {
+        if version < self.inner.automatic_version && self.consensus().is_leading() {
             raise(self.consensus(), version).await;
         }
+    }
+
+    /// Commits a version that the caller knows all members to support. Returns whether the cluster has that version now.
+    #[doc(hidden)]
+    #[quorate_macros::boxed]
+    pub async fn begin_cluster_version(&self, version: u8) -> bool {
+        self.cluster_version() >= version || begin(self.consensus(), version).await
     }
 }
 
@@ -43,12 +51,16 @@ async fn raise(consensus: &Consensus, version: u8) -> bool {
         consensus.common_version().await
     };
     let Some(common) = common.filter(|common| *common > version) else { return false };
+    begin(consensus, common).await
+}
+
+async fn begin(consensus: &Consensus, version: u8) -> bool {
     // This waits for the replay of the log. If that fails, the earlier release must still start.
     let Some(term) = consensus.confirm_leadership().await else { return false };
-    let begun = consensus.propose_in_term(begin_version(common), term).await;
+    let begun = consensus.propose_in_term(begin_version(version), term).await;
     let is_raised = matches!(begun, Attempt::Done(Ok(_)));
     if is_raised {
-        tracing::info!("the cluster version is now {common}");
+        tracing::info!("the cluster version is now {version}");
     }
     is_raised
 }
@@ -78,14 +90,16 @@ pub(crate) struct VersionMonitor {
     pub(crate) clock: SharedClock,
     /// Interval between checks of the other members' versions.
     pub(crate) every: Duration,
+    /// The highest version that this member commits by itself.
+    pub(crate) target: u8,
 }
 
 impl VersionMonitor {
-    /// Runs until the cluster has the version that this member supports.
+    /// Runs until the cluster has the target version.
     pub(crate) async fn run(self, state: Weak<Mvcc>) {
         let mut leadership = self.consensus.leadership();
         while let Some(version) = state.upgrade().map(|state| state.version())
-            && version < supported_version()
+            && version < self.target
         {
             let leads = leadership.borrow_and_update().leader == Some(self.member);
             if leads && raise(&self.consensus, version).await {

@@ -11,6 +11,7 @@
 //! | 4 | the cluster version itself |
 //! | 5 | a state, and so a snapshot, has each value only in its history |
 //! | 6 | the effects of a state machine's command, in place of the command; the alarm CORRUPT |
+//! | 7 | the sessions, idempotency keys, tombstones and checks of indexes that state machines keep |
 //!
 //! Every member supports [`OLDEST_VERSION`], so nothing waits for that version, and the first leader
 //! of a cluster commits it at once. Still, a state gets it only from the log: effects name the last
@@ -31,7 +32,7 @@ pub(crate) const INITIAL: u8 = 5;
 pub(crate) const EFFECTS: u8 = 6;
 
 /// The newest version.
-pub(crate) const NEWEST: u8 = 6;
+pub(crate) const NEWEST: u8 = 7;
 
 /// The version that every member of a cluster must support.
 pub const OLDEST_VERSION: u8 = 6;

@@ -35,6 +35,8 @@ pub(crate) struct Fitness {
     pub(crate) commands: Stopwatch,
     pub(crate) own: Mutex<Report>,
     pub(crate) others: Mutex<BTreeMap<u64, Evidence>>,
+    /// Whether this member always stands aside.
+    pub(crate) declines_lead: AtomicBool,
     pub(crate) has_heard_leader: AtomicBool,
     pub(crate) resignations: AtomicU64,
 }

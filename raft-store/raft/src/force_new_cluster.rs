@@ -1,12 +1,13 @@
 //! etcd's `--force-new-cluster`: makes a member the only one of its cluster, after the majority was
 //! permanently lost.
 
+use crate::backup::after_earlier_incarnations;
 use crate::types::members::ClusterMember;
 use crate::types::{Membership, Payload, Vote};
 use crate::wire::lineage::{decode_lineage, encode_vote_in};
 use crate::wire::{decode_vote, encode_payload};
 use quorate_log::{Done, Entry, LogId, RaftLog};
-use quorate_seams::bug;
+use quorate_seams::{WallTime, bug};
 use quorate_types::LogIndex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -20,6 +21,7 @@ use std::io;
 pub fn force_new_cluster(
     log: &RaftLog,
     member: &ClusterMember,
+    now: WallTime,
     done: Done,
 ) -> Result<(), io::Error> {
     let last = log
@@ -37,6 +39,7 @@ pub fn force_new_cluster(
         // The log may have been continued after a state that is of a later term.
         let vote = vote.filter(|vote| vote.leader_id.term >= last.term.0);
         let vote = vote.unwrap_or_else(|| Vote::new(last.term.0, member.id.0));
+        let vote = after_earlier_incarnations(vote, now);
         // The log writes in order, and after a failure nothing more: `done` covers this write too.
         log.save_vote(encode_vote_in(lineage.successor(), &vote), Box::new(drop))
             .map_err(io::Error::other)?;

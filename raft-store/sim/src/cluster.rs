@@ -298,8 +298,13 @@ impl Cluster {
         if self.nodes()[&id].forced {
             let alone = ClusterMember::new(id, self.nodes()[&id].addr.clone(), Role::Voter);
             // After a failed write the log takes no other, which ends the member.
-            quorate_raft::force_new_cluster(&log, &alone, Box::new(drop))
-                .map_err(|error| Failure::Other(error.to_string()))?;
+            quorate_raft::force_new_cluster(
+                &log,
+                &alone,
+                quorate_seams::WallTime::default(),
+                Box::new(drop),
+            )
+            .map_err(|error| Failure::Other(error.to_string()))?;
         }
         let parts = Parts { log, state, transport: Arc::new(transport), seams };
         Ok(MemberStore::start(self.raft_options(id), parts).await?)

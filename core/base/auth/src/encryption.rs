@@ -45,6 +45,8 @@ pub use envelope::{SALT_BYTES, is_sealed};
 pub use scopes::Scopes;
 
 use envelope::{Cipher, Key, name_of};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use thiserror::Error;
 
 /// Why values cannot be encrypted or decrypted.
@@ -90,6 +92,8 @@ pub struct Encryption {
     secrets: Vec<String>,
     /// The provider that writes below each prefix, if the cluster has chosen them in place of the rules' first ones.
     chosen: Option<Vec<(String, Provider)>>,
+    /// If present, the keys outside `/quorate/` are encrypted like the rows of machines, from when this is set.
+    application: Option<Arc<AtomicBool>>,
 }
 
 /// The providers for some resources.
@@ -135,6 +139,10 @@ impl Pattern {
 
 /// The prefix of the keys of all objects.
 const ROOT: &str = "/registry/";
+/// The keys outside this prefix are those of the application.
+const RUNTIME_PREFIX: &[u8] = b"/quorate/";
+/// Stands for the rows of all machines.
+const ANY_ROW: &[u8] = b"/quorate/machines//tables/";
 /// The prefix of the keys of all state machines.
 pub const MACHINES_PREFIX: &str = "/quorate/machines/";
 
@@ -156,7 +164,29 @@ impl Encryption {
             prefixes: prefixes.iter().map(|prefix| (*prefix).to_owned()).collect(),
             providers: keys.iter().map(provider).collect(),
         };
-        Self { rules: vec![rule], secrets: Vec::new(), chosen: None }
+        Self { rules: vec![rule], secrets: Vec::new(), chosen: None, application: None }
+    }
+
+    /// Also encrypts the values of all keys outside `/quorate/`, once [`Self::cover_application`] is called on any clone.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_application(self) -> Self {
+        Self { application: Some(Arc::default()), ..self }
+    }
+
+    /// See [`Self::with_application`].
+    #[doc(hidden)]
+    pub fn cover_application(&self) {
+        if let Some(is_covered) = &self.application {
+            is_covered.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// See [`Self::with_application`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn covers_application(&self) -> bool {
+        self.application.as_ref().is_some_and(|it| it.load(Ordering::Relaxed))
     }
 
     /// Whether new values of this key of the store are encrypted.
@@ -248,6 +278,9 @@ impl Encryption {
 
     /// The provider that writes the value of a key; `None` if no rule matches.
     fn first(&self, key: &[u8]) -> Option<&Provider> {
+        if self.covers_application() && !key.starts_with(RUNTIME_PREFIX) {
+            return self.first(ANY_ROW);
+        }
         if is_machine_metadata(key) {
             return None;
         }
@@ -281,7 +314,9 @@ impl Encryption {
 fn is_machine_metadata(key: &[u8]) -> bool {
     let Some(path) = key.strip_prefix(MACHINES_PREFIX.as_bytes()) else { return false };
     let after_name = path.splitn(2, |byte| *byte == b'/').nth(1).unwrap_or_default();
-    !["state/", "tables/", "requests/ids/"].iter().any(|it| after_name.starts_with(it.as_bytes()))
+    !["state/", "tables/", "requests/ids/", "requests/sessions/", "requests/answers/"]
+        .iter()
+        .any(|it| after_name.starts_with(it.as_bytes()))
 }
 
 #[cfg(test)]

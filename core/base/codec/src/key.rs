@@ -11,18 +11,16 @@
 //! Invariant: no key's bytes begin with those of another key of the same type. So the keys whose first fields are equal are
 //! exactly those that begin with the bytes of these fields.
 
-mod candidates;
+mod by_encoding;
 mod de;
-mod generator;
-mod order;
-mod samples;
+mod impls;
 mod ser;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
-pub use order::Order;
+pub use by_encoding::ByEncoding;
 
+use crate::shape::Place;
 use crate::{Error, ErrorKind};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -36,18 +34,32 @@ const ESCAPE: u8 = 1;
 /// The name under which [`Descending`] is serialized.
 const DESCENDING: &str = "quorate::Descending";
 
-/// A type that can be a key: an integer, a string, bytes, a `bool`, a `SystemTime`, or an option, tuple, list, struct or enum
-/// of these. Derive the traits that it requires; there is nothing to implement.
+/// A type that can be a key. Its `Ord` is the order of its stored bytes, so a range reads only the rows that it returns.
 ///
-/// Keys sort and are equal as their `Ord` says. That is fast if their bytes sort the same way, as they do with
-/// `#[derive(Ord)]` on these types. Others, such as paths, enums with explicit discriminants and types with an `Ord` written by
-/// hand, may take a scan of all keys. For times and decimals, [`Sortable`](crate::Sortable) avoids that.
+/// Integers, strings, bytes, `bool`, `char`, `SystemTime`, `Duration` and IP addresses are keys, and so are options, tuples,
+/// arrays and lists of keys. Derive `Key` for a struct or an enum of your own. The derive also implements `PartialOrd` and
+/// `Ord`, field by field. For a type of another crate, use [`Sortable`](crate::Sortable) or [`ByEncoding`].
 ///
 /// Keys are stored without names or types. Once some are stored, the only compatible changes are to rename fields and
 /// variants, and to add variants at the end of an enum.
-pub trait Key: Serialize + DeserializeOwned + Ord + Clone + Debug + Send + Sync + 'static {}
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a `Key`",
+    note = "for a type of your own, replace `PartialOrd` and `Ord` by `Key` in its `#[derive(..)]`",
+    note = "wrap a time or a decimal in `Sortable`, use `Descending` instead of `Reverse`, and enable the feature `uuid` for a `Uuid`",
+    note = "wrap any other type in `ByEncoding`, which also opens the keys that release 0.5 has stored with that type"
+)]
+pub trait Key: Serialize + DeserializeOwned + Ord + Clone + Debug + Send + Sync + 'static {
+    /// Adds the parts of the type to a shape.
+    #[doc(hidden)]
+    fn describe(place: &mut Place<'_>);
 
-impl<T: Serialize + DeserializeOwned + Ord + Clone + Debug + Send + Sync + 'static> Key for T {}
+    /// Whether serde writes the fields of the value in their order, and nothing else. A derive cannot see whether
+    /// `Serialize` is written by hand.
+    #[doc(hidden)]
+    fn is_encoded_as_declared(&self) -> bool {
+        true
+    }
+}
 
 /// A part of a key that sorts from high to low. It replaces [`std::cmp::Reverse`], which serde does not show to an encoder.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -82,10 +94,22 @@ pub fn to_vec<Q: Serialize + ?Sized>(key: &Q) -> Result<Vec<u8>, Error> {
 /// Also if it would not be read back as it is.
 pub fn to_vec_checked<K: Key>(key: &K) -> Result<Vec<u8>, Error> {
     let bytes = to_vec(key)?;
-    if from_slice::<K>(&bytes).map_err(Error::on_read_back)? != *key {
+    check(key, &bytes)?;
+    Ok(bytes)
+}
+
+/// The checks of [`to_vec_checked`], for a key that is already encoded.
+#[doc(hidden)]
+pub fn check<K: Key>(key: &K, bytes: &[u8]) -> Result<(), Error> {
+    if from_slice::<K>(bytes).map_err(Error::on_read_back)? != *key {
         return Err(Error::new(ErrorKind::Altered, "would be read back as another key"));
     }
-    Ok(bytes)
+    if !key.is_encoded_as_declared() {
+        return Err(Error::encode(
+            "its `Serialize` does not write its fields as they are: derive `Serialize`, or use `ByEncoding` instead of deriving `Key`",
+        ));
+    }
+    Ok(())
 }
 
 /// As [`to_vec`], at the end of a buffer.
@@ -125,23 +149,4 @@ pub fn take<K: DeserializeOwned>(bytes: &mut &[u8]) -> Result<K, Error> {
     let key = K::deserialize(&mut decoder)?;
     *bytes = decoder.rest;
     Ok(key)
-}
-
-/// Whether the first fields of a key are equal, by its `Ord`, to those that `prefix` encodes.
-#[doc(hidden)]
-#[must_use]
-pub fn begins_with<K: Key>(key: &K, prefix: &[u8]) -> bool {
-    let Ok(bytes) = to_vec(key) else { return false };
-    if bytes.starts_with(prefix) {
-        return true;
-    }
-    let mut decoder = de::Decoder::new(&bytes);
-    decoder.rests = Some(Vec::new());
-    if K::deserialize(&mut decoder).is_err() {
-        return false;
-    }
-    // The fields have no `Ord` of their own here. So the prefix takes their place, and the whole keys are compared.
-    decoder.rests.into_iter().flatten().any(|rest| {
-        from_slice::<K>(&[prefix, rest].concat()).is_ok_and(|other| other.cmp(key).is_eq())
-    })
 }

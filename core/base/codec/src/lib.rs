@@ -23,6 +23,7 @@
 //!
 //! - `chrono`, `jiff`, `time`: The times of that crate in a [`Sortable`].
 //! - `rust_decimal`, `bigdecimal`: The decimals of that crate in a [`Sortable`].
+//! - `uuid`: `Uuid` as a [`Key`](trait@Key).
 
 mod canonical;
 mod error;
@@ -41,6 +42,8 @@ pub mod unstable;
 mod value;
 
 pub use error::{Error, ErrorKind};
-pub use key::{Descending, Key};
+pub use key::{ByEncoding, Descending, Key};
+pub use quorate_macros::Key;
 pub use sortable::Sortable;
+pub use unknown_fields::UnknownFields;
 pub use value::{from_slice, to_vec};

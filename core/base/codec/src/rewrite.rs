@@ -13,6 +13,15 @@ pub(crate) enum Rewrite {
     BytesAsListsButIntegers,
     /// The entries of maps and the fields of structs are sorted.
     SortedMaps,
+    /// The same, without the entries and fields that are nil.
+    Normalized,
+}
+
+/// A value in a form that stays the same when a release reorders its fields, or adds an optional one. `None` if the bytes
+/// are not one value.
+#[must_use]
+pub fn normalized(bytes: &[u8]) -> Option<Vec<u8>> {
+    Rewrite::Normalized.apply(bytes)
 }
 
 impl Rewrite {
@@ -50,17 +59,20 @@ impl Rewrite {
 
     fn map(self, input: &mut &[u8], output: &mut Vec<u8>, levels: usize) -> Option<()> {
         let length = decode::read_map_len(input).ok()?;
-        encode::write_map_len(output, length).ok()?;
         let mut entries = Vec::new();
         for _ in 0..length {
             let mut entry = Vec::new();
             self.value(input, &mut entry, levels)?;
+            let is_nil = input.first() == Some(&Marker::Null.to_u8());
             self.value(input, &mut entry, levels)?;
-            entries.push(entry);
+            if !is_nil || self != Self::Normalized {
+                entries.push(entry);
+            }
         }
-        if self == Self::SortedMaps {
+        if matches!(self, Self::SortedMaps | Self::Normalized) {
             entries.sort_unstable();
         }
+        encode::write_map_len(output, entries.len().try_into().ok()?).ok()?;
         output.extend(entries.concat());
         Some(())
     }
@@ -69,7 +81,7 @@ impl Rewrite {
         match self {
             Self::BytesAsLists => true,
             Self::BytesAsListsButIntegers => !bytes.starts_with(&[Marker::Bin8.to_u8(), 16]),
-            Self::SortedMaps => false,
+            Self::SortedMaps | Self::Normalized => false,
         }
     }
 }

@@ -7,11 +7,11 @@
 //! Unstable: only for Quorate's own crates.
 
 mod parts;
-mod samples;
+mod place;
 #[cfg(test)]
 mod tests;
-mod trace;
-mod tree;
+
+pub use place::Place;
 
 use crate::{Error, Key, key};
 use parts::Shape;
@@ -20,7 +20,7 @@ use std::sync::OnceLock;
 /// How many keys from each end of a range are given to [`KeyType::admit`].
 pub const SAMPLE_KEYS: usize = 32;
 
-/// The type of a key, as far as serde shows it. Making one takes many calls of its `Deserialize`, so keep it.
+/// The type of a key.
 #[derive(Debug)]
 pub struct KeyType {
     shape: Shape,
@@ -32,10 +32,10 @@ pub struct KeyType {
 }
 
 impl KeyType {
-    /// Traces a type.
+    /// Describes a type.
     #[must_use]
     pub fn of<K: Key>() -> Self {
-        let shape = trace::shape_of::<K>();
+        let shape = Place::shape_of(K::describe, Vec::new());
         Self {
             record: shape.encode(),
             is_complete: shape.is_complete(),

@@ -13,12 +13,14 @@ mod tests;
 #[cfg(feature = "time")]
 mod time;
 
-use crate::Key;
+use crate::key::Key;
+use crate::shape::Place;
 use serde::de::{self, DeserializeOwned};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, ser};
 use std::any::type_name;
+use std::fmt::Debug;
 
-/// A time or a decimal in a key, stored so that ranges and lookups need no scan.
+/// A time or a decimal in a key, stored in a form whose bytes sort as the values do.
 ///
 /// | feature | types |
 /// |---|---|
@@ -66,6 +68,15 @@ impl<'de, T: HasForm + DeserializeOwned> Deserialize<'de> for Sortable<T> {
         }
         let value = T::from_form(T::Form::deserialize(deserializer)?);
         value.map(Self).ok_or_else(|| de::Error::custom(out_of_range::<T>()))
+    }
+}
+
+impl<T> Key for Sortable<T>
+where
+    T: HasForm + Serialize + DeserializeOwned + Ord + Clone + Debug + Send + Sync + 'static,
+{
+    fn describe(place: &mut Place<'_>) {
+        T::Form::describe(place);
     }
 }
 

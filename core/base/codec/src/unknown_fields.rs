@@ -1,158 +1,155 @@
-//! Carries the fields that a type does not know from a stored value over to the one that replaces it.
+//! Finds the fields of an encoded value that a type does not know, and would therefore drop.
 //!
-//! A field is unknown if the type reads the same value whatever the field holds. So one that it reads under an alias, or reads
-//! without writing it again, is not carried over.
-//!
-//! Invariant: the type reads the result as it reads the new value.
+//! A field is unknown if the type does not write it again, and reads the same value whatever the field holds. So a field that
+//! the type reads under an alias is known. A field that is nil holds nothing that could be lost, and never counts.
 //!
 //! Unstable: only for Quorate's own crates.
 
-mod json;
-mod pairing;
+mod kept;
 #[cfg(test)]
 mod tests;
 mod tree;
 
-pub use json::keep_tagged;
+pub use kept::UnknownFields;
+pub use tree::has_same_fields;
 
-use crate::{Error, from_slice, to_vec};
+use crate::json::check_read_back;
+use crate::{from_slice, tagged, value};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use tree::{Content, Value};
 
 /// A value of an extension type, which only code that ignores it accepts.
 const UNREADABLE: &[u8] = b"\xd4\x7f\x00";
+/// JSON has no value that all types refuse, but none is likely to accept `[[{"": []}]]`.
+const UNLIKELY: &[u8] = b"\x91\x91\x81\xa0\x90";
+/// The most kinds of fields that are tested in one value. Each test decodes the whole value.
+const MAX_TESTS: usize = 256;
 
-/// `new` with the fields of `old` that `T` does not know; `None` if there are none, or `old` is no `T`. A field is left out if its
-/// path, such as `address.zip`, ends with one of `removed`.
-///
-/// # Errors
-/// With these fields, `T` would read another value.
-pub fn keep<T: Serialize + DeserializeOwned>(
-    old: &[u8],
-    new: &[u8],
+/// The paths, such as `address.zip`, of the fields of `bytes` that were lost when `value` was decoded from them. A field is
+/// left out if its path ends with one of `removed`.
+pub fn find<T: Serialize + DeserializeOwned>(
+    value: &T,
+    bytes: &[u8],
     removed: &[&str],
-) -> Result<Option<Vec<u8>>, Error> {
-    if tree::has_same_fields(old, new) {
-        return Ok(None);
+) -> Vec<String> {
+    let Ok(known) = value::to_vec_unchecked(value) else { return Vec::new() };
+    let is_unchanged =
+        |bytes: &[u8]| from_slice::<T>(bytes).is_ok_and(|it| check_read_back(value, &it).is_ok());
+    ignored(bytes, &known, removed, UNREADABLE, &is_unchanged).unwrap_or_default()
+}
+
+/// As [`find`], for a [tagged] value or JSON.
+pub fn find_tagged<T: Serialize + DeserializeOwned>(
+    value: &T,
+    bytes: &[u8],
+    removed: &[&str],
+) -> Vec<String> {
+    if let Some(binary) = tagged::strip_tag(bytes) {
+        return find(value, binary, removed);
     }
-    let Ok(value) = from_slice::<T>(old) else { return Ok(None) };
-    let Ok(known) = to_vec(&value) else { return Ok(None) };
-    if known == old {
-        return Ok(None);
-    }
-    let Some(merged) =
-        merge(old, &known, new, removed, UNREADABLE, &|bytes| reads_as(bytes, &value))
-    else {
-        return Ok(None);
+    let to_binary =
+        |json| rmp_serde::to_vec(&serde_json::from_slice::<serde_json::Value>(json).ok()?).ok();
+    let read = |binary: &[u8]| -> Option<T> {
+        let json = serde_json::to_vec(&rmp_serde::from_slice::<serde_json::Value>(binary).ok()?);
+        serde_json::from_slice(&json.ok()?).ok()
     };
-    if !reads_as(&merged.bytes, &from_slice::<T>(new)?) {
-        return Err(merged.refusal());
+    let is_unchanged =
+        |binary: &[u8]| read(binary).is_some_and(|it| check_read_back(value, &it).is_ok());
+    let known = serde_json::to_vec(value).ok().filter(|known| known != bytes);
+    let paths = known.as_deref().and_then(|known| {
+        ignored(&to_binary(bytes)?, &to_binary(known)?, removed, UNLIKELY, &is_unchanged)
+    });
+    paths.unwrap_or_default()
+}
+
+/// The names of the fields that hold something in `old`, and occur nowhere in `new`. This needs no type.
+#[must_use]
+pub fn missing_names(old: &[u8], new: &[u8]) -> BTreeSet<String> {
+    if has_same_fields(old, new) {
+        return BTreeSet::new();
     }
-    Ok(Some(merged.bytes))
+    let Some((old, new)) = Value::parse(old).zip(Value::parse(new)) else { return BTreeSet::new() };
+    let (mut before, mut after) = (BTreeSet::new(), BTreeSet::new());
+    old.visit_fields(&mut |name, value| before.extend((!value.is_nil()).then_some(name)));
+    new.visit_fields(&mut |name, _| after.extend([name]));
+    before.difference(&after).map(|name| tree::text(name).to_owned()).collect()
 }
 
-fn reads_as<T: Serialize + DeserializeOwned>(bytes: &[u8], value: &T) -> bool {
-    from_slice::<T>(bytes).is_ok_and(|read| crate::json::check_read_back(value, &read).is_ok())
-}
+/// The fields that the type did not write again. Those with the same name, in maps that the type has written with the same
+/// fields, count as one kind.
+type Candidates<'a> = BTreeMap<(&'a [u8], Vec<&'a [u8]>), Candidate<'a>>;
 
-struct Merged {
-    bytes: Vec<u8>,
-    /// The fields that were added.
-    paths: Vec<String>,
-}
-
-impl Merged {
-    fn refusal(&self) -> Error {
-        let paths = self.paths.join("`, `");
-        Error::encode(format_args!("it cannot keep `{paths}`, which this release does not know"))
-    }
-}
-
-/// A field that the type did not write again.
-struct Field<'a> {
+struct Candidate<'a> {
     path: String,
-    name: &'a [u8],
-    value: &'a [u8],
-    /// The map of the new value that it belongs into.
-    target: &'a [u8],
+    values: Vec<&'a [u8]>,
 }
 
-/// `known` is what the type makes of `old`, and `is_unchanged` tells whether it reads some bytes as that.
-fn merge(
+/// `known` is what the type makes of `old`, and `is_unchanged` tells whether it reads some bytes as the same value.
+fn ignored(
     old: &[u8],
     known: &[u8],
-    new: &[u8],
     removed: &[&str],
     unreadable: &[u8],
     is_unchanged: &dyn Fn(&[u8]) -> bool,
-) -> Option<Merged> {
-    let old = Value::parse(old)?;
-    let known = Value::parse(known)?;
-    let new = Value::parse(new)?;
-    let mut fields = Vec::new();
-    collect(&old, &known, &new, "", &mut fields);
-    fields.retain(|field| !removed.iter().any(|it| field.path.ends_with(&format!(".{it}"))));
-    // The items of a list have one type, so each path is tried once.
-    let mut by_path: BTreeMap<&str, Vec<&Field<'_>>> = BTreeMap::new();
-    for field in &fields {
-        by_path.entry(&field.path).or_default().push(field);
-    }
-    let are_ignored = |fields: &[&Field<'_>]| {
-        let values: Vec<_> = fields.iter().map(|field| field.value).collect();
-        is_unchanged(&old.with_replaced(&values, unreadable))
-    };
-    if !fields.is_empty() && !are_ignored(&fields.iter().collect::<Vec<_>>()) {
-        by_path.retain(|_, fields| are_ignored(fields));
-    }
-    if by_path.is_empty() {
+) -> Option<Vec<String>> {
+    if old == known {
         return None;
     }
-    let added = by_path.values().flatten().map(|field| (field.target, field.name, field.value));
-    let bytes = new.with_entries(added);
-    Some(Merged { bytes, paths: by_path.keys().map(|path| path[1..].to_owned()).collect() })
+    let (old, known) = (Value::parse(old)?, Value::parse(known)?);
+    let mut candidates = Candidates::new();
+    collect(&old, Some(&known), "", removed, &mut candidates);
+    let tested = candidates.into_values().take(MAX_TESTS);
+    let ignored = tested.filter(|it| is_unchanged(&old.with_replaced(&it.values, unreadable)));
+    let paths: BTreeSet<_> = ignored.map(|it| it.path[1..].to_owned()).collect();
+    let is_outermost =
+        |path: &&String| !path.match_indices('.').any(|(at, _)| paths.contains(&path[..at]));
+    Some(paths.iter().filter(is_outermost).cloned().collect())
 }
 
-/// Finds the fields of `old` that neither of the others has, where `new` still has a place for them.
+/// Without `known`, as below a field that is read under an alias, every field of `old` is a candidate.
 fn collect<'a>(
     old: &Value<'a>,
-    known: &Value<'a>,
-    new: &Value<'a>,
+    known: Option<&Value<'a>>,
     path: &str,
-    fields: &mut Vec<Field<'a>>,
+    removed: &[&str],
+    candidates: &mut Candidates<'a>,
 ) {
-    if old.bytes == known.bytes {
+    if known.is_some_and(|known| known.bytes == old.bytes) {
         return;
     }
-    match (&old.content, &known.content, &new.content) {
-        (Content::Map(entries), Content::Map(known_entries), Content::Map(new_entries)) => {
-            let known_entries: BTreeMap<_, _> =
-                known_entries.iter().map(|(k, v)| (*k, v)).collect();
-            let new_entries: BTreeMap<_, _> = new_entries.iter().map(|(k, v)| (*k, v)).collect();
-            for (name, value) in entries {
+    match &old.content {
+        Content::Scalar => {}
+        Content::List(items) => {
+            for (at, item) in items.iter().enumerate() {
+                collect(item, known.and_then(|it| it.item(at)), path, removed, candidates);
+            }
+        }
+        Content::Map(entries) => {
+            let written = known.map(Value::entries).unwrap_or_default();
+            for (name, value) in entries.iter().filter(|(_, value)| !value.is_nil()) {
                 let path = format!("{path}.{}", tree::text(name));
-                match (known_entries.get(name), new_entries.get(name)) {
-                    (Some(known), Some(new)) => collect(value, known, new, &path, fields),
-                    (None, None) => {
-                        fields.push(Field { path, name, value: value.bytes, target: new.bytes });
+                let counterpart = written.get(name).copied();
+                if counterpart.is_none() {
+                    let is_named =
+                        |it: &&str| path.strip_suffix(it).is_some_and(|it| it.ends_with('.'));
+                    if removed.iter().any(is_named) {
+                        continue;
                     }
-                    _ => {}
+                    let kind = (*name, written.keys().copied().take(MAX_TESTS).collect());
+                    let first = || Candidate { path: path.clone(), values: Vec::new() };
+                    // A type that contains itself may have the field within the same field.
+                    let values = &mut candidates.entry(kind).or_insert_with(first).values;
+                    if values
+                        .last()
+                        .is_none_or(|last| last.as_ptr_range().end <= value.bytes.as_ptr())
+                    {
+                        values.push(value.bytes);
+                    }
                 }
+                collect(value, counterpart, &path, removed, candidates);
             }
         }
-        (Content::List(items), Content::List(known_items), Content::List(new_items)) => {
-            // A set may be written in another order than it was read.
-            let origins = pairing::pair(items, known_items);
-            let pairs = pairing::pair(known_items, new_items);
-            for (new, at) in new_items.iter().zip(pairs) {
-                if let Some(at) = at
-                    && let Some(origin) = origins[at]
-                {
-                    collect(&items[origin], &known_items[at], new, path, fields);
-                }
-            }
-        }
-        _ => {}
     }
 }

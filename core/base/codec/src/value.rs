@@ -93,9 +93,7 @@ pub(crate) fn with_header<T: Serialize + DeserializeOwned>(
     let encode = |mode| {
         let mut bytes = Vec::with_capacity(128);
         bytes.extend_from_slice(header);
-        let mut serializer =
-            Serializer::new(&mut bytes).with_struct_map().with_human_readable().with_bytes(mode);
-        Canonical(value).serialize(&mut serializer).map_err(Error::encode)?;
+        write(&mut bytes, value, mode)?;
         check_depth(&bytes[header.len()..])?;
         let read: T = decode(&bytes[header.len()..]).map_err(Error::on_read_back)?;
         let written = written.as_ref().map_err(|error| convert(error.clone()))?;
@@ -103,6 +101,19 @@ pub(crate) fn with_header<T: Serialize + DeserializeOwned>(
         Ok::<_, Error>(bytes)
     };
     encode(BytesMode::ForceIterables).or_else(|_| encode(BytesMode::Normal))
+}
+
+/// Encodes a value that has just been decoded, without reading it back.
+pub(crate) fn to_vec_unchecked<T: Serialize>(value: &T) -> Result<Vec<u8>, Error> {
+    let mut bytes = Vec::with_capacity(128);
+    write(&mut bytes, value, BytesMode::ForceIterables)?;
+    Ok(bytes)
+}
+
+fn write<T: Serialize>(bytes: &mut Vec<u8>, value: &T, mode: BytesMode) -> Result<(), Error> {
+    let mut serializer =
+        Serializer::new(bytes).with_struct_map().with_human_readable().with_bytes(mode);
+    Canonical(value).serialize(&mut serializer).map_err(Error::encode)
 }
 
 /// The decoder has a limit of its own, which does not count variants.

@@ -160,7 +160,8 @@ impl Claim {
     pub(crate) async fn txn(&self, mut txn: Txn) -> Result<TxnResponse, Error> {
         let request_id = txn.request_id.take();
         let guarded = Txn { request_id, ..Txn::ops([Op::Txn(txn)]).when(self.is_held()) };
-        let mut done = commit(self.session.store(), guarded).await?;
+        let mut done =
+            commit(self.session.store(), guarded).await.map_err(quorate_store::Error::of_write)?;
         match done.responses.pop() {
             Some(OpResponse::Txn(inner)) => Ok(TxnResponse { revision: done.revision, ..inner }),
             _ => Err(self.not_held()),

@@ -30,6 +30,7 @@
 //! # Ok(()) }
 //! ```
 
+mod carried;
 mod claim;
 mod election;
 mod error;
@@ -46,6 +47,7 @@ mod session;
 #[doc(hidden)]
 pub mod unstable;
 
+pub use carried::{keep_fence, unfenced};
 pub use election::{Election, Leader, Leadership};
 pub use error::Error;
 pub use fence::Fence;

@@ -108,7 +108,7 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
     /// # Errors
     /// [`Error::Encode`], or the store failed.
     pub async fn insert(&self, key: &str, value: &V) -> Result<Revision, Error> {
-        Ok(commit(&self.store, Txn::ops([self.put_op(key, value)?])).await?.revision)
+        Ok(self.commit(Txn::ops([self.put_op(key, value)?])).await?.revision)
     }
 
     /// Removes a key, whatever its value is, and returns whether it existed.
@@ -116,7 +116,7 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
     /// # Errors
     /// The store failed.
     pub async fn remove(&self, key: &str) -> Result<bool, Error> {
-        let done = commit(&self.store, Txn::ops([self.delete_op(key)])).await?;
+        let done = self.commit(Txn::ops([self.delete_op(key)])).await?;
         Ok(matches!(done.responses[..], [OpResponse::Delete { deleted: 1, .. }]))
     }
 
@@ -131,7 +131,7 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
         expected: Revision,
         value: Option<&V>,
     ) -> Result<Revision, Error> {
-        let done = commit(&self.store, self.swap(key, expected, value)?).await?;
+        let done = self.commit(self.swap(key, expected, value)?).await?;
         match done.succeeded {
             true => Ok(done.revision),
             false => Err(Error::Conflict { key: self.key(key), expected }),
@@ -155,10 +155,14 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
             let expected = found.as_ref().map_or(Revision::NONE, |entry| entry.revision);
             let value = change(found.map(|entry| entry.value));
             let txn = self.swap(key, expected, value.as_ref())?;
-            if commit(&self.store, txn).await?.succeeded {
+            if self.commit(txn).await?.succeeded {
                 return Ok(value);
             }
         }
+    }
+
+    async fn commit(&self, txn: Txn) -> Result<quorate_store::TxnResponse, quorate_store::Error> {
+        commit(&self.store, txn).await.map_err(quorate_store::Error::of_write)
     }
 
     /// Reports the keys that begin with `prefix`, then [`Event::Synced`], then every change. If the

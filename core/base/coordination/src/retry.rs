@@ -13,11 +13,12 @@ pub async fn back_off(failures: u32) {
     sleep_until(Moment::now() + BACKOFF.delay(failures, entropy())).await;
 }
 
-/// Whether a later attempt on the same store may succeed.
+/// Whether a later attempt on the same store may succeed. The caller has to know that the request is safe to repeat.
 #[doc(hidden)]
 #[must_use]
 pub fn may_pass(error: &Error) -> bool {
     error.is_transient() && Unavailability::of(error) != Some(Unavailability::ShutDown)
+        || matches!(error, Error::Indeterminate { .. })
 }
 
 /// Repeats a request that is safe to repeat. If it fails in the end, the error says whether any of
@@ -53,12 +54,13 @@ pub async fn commit(store: &SharedStore, mut txn: Txn) -> Result<TxnResponse, Er
 }
 
 /// As [`commit`], for a transaction without conditions. If the store remembers only that it was
-/// applied, that is a success without responses.
+/// applied, that is a success without responses. The transaction claims or releases a lock, which an owner may do after
+/// its grant has ended.
 pub(crate) async fn commit_unconditional(
     store: &SharedStore,
     txn: Txn,
 ) -> Result<TxnResponse, Error> {
-    match commit(store, txn).await {
+    match crate::unfenced(commit(store, txn)).await {
         Err(Error::AlreadyApplied { revision }) => {
             Ok(TxnResponse { revision, succeeded: true, responses: Vec::new() })
         }

@@ -9,13 +9,12 @@ use super::store::{seal, unreadable};
 use futures::StreamExt;
 use futures::stream::SelectAll;
 use quorate_auth::encryption::{Encryption, EncryptionError, MACHINES_PREFIX};
-use quorate_seams::Seams;
+use quorate_seams::{Seams, timeout};
 use quorate_store::{
     Compare, Error, Event, EventKind, KeyRange, KeyValue, Op, PutOp, RangeRequest, SharedStore,
     Txn, WatchRequest,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +29,8 @@ const FORMAT: u32 = 1;
 const PAGE_SIZE: usize = 200;
 /// Rewriting a machine's keys makes its commands in flight run again. So a pause follows, this many times as long.
 const PAUSE_FACTOR: u32 = 3;
+/// How soon an idle rewrite notices that the configuration covers more keys.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// Pause before the next attempt.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -135,19 +136,24 @@ pub async fn rewrite_all(store: SharedStore, with: Arc<Encryption>, seams: Seams
     }
 }
 
-/// Returns when a watch fails or all have ended.
+/// Returns when a watch fails, all have ended, or the configuration has begun to cover the keys of the application.
 async fn keep_current(store: &SharedStore, with: &Encryption, seams: &Seams) -> Result<(), Error> {
     let mut changes = SelectAll::new();
-    for prefix in concerned(store, with).await? {
-        let request = WatchRequest::new(KeyRange::prefix(prefix)).without(EventKind::Delete);
+    let covered = with.covers_application();
+    for range in concerned(store, with).await? {
+        let request = WatchRequest::new(range).without(EventKind::Delete);
         changes.push(store.watch(request).await?);
     }
     let count = once(store, with, seams).await?;
     if count > 0 {
         tracing::info!(target: LOG_TARGET, count, "re-encrypted stored values to match the configuration");
     }
-    while let Some(batch) = changes.next().await {
-        let batch = batch?;
+    while covered == with.covers_application() {
+        let batch = match timeout(&*seams.clock, RECHECK_INTERVAL, changes.next()).await {
+            Some(Some(batch)) => batch?,
+            Some(None) => break,
+            None => continue,
+        };
         let is_former = |event: &&Event| !with.is_current(&event.kv.key, &event.kv.value);
         for event in batch.events.iter().filter(is_former) {
             rewrite(store, with, seams, from_ref(&event.kv)).await?;
@@ -156,14 +162,17 @@ async fn keep_current(store: &SharedStore, with: &Encryption, seams: &Seams) -> 
     Ok(())
 }
 
-/// The prefixes of all keys that have encrypted values, or should have.
-async fn concerned(store: &SharedStore, with: &Encryption) -> Result<Vec<String>, Error> {
+/// All keys that have encrypted values, or should have. Those of the application come first, so that [`KEY_CHECK`] is last.
+async fn concerned(store: &SharedStore, with: &Encryption) -> Result<Vec<KeyRange>, Error> {
     let marker = Marker::read(store).await?;
     let mut prefixes = with.prefixes();
     prefixes.extend(marker.into_iter().flat_map(|marker| marker.prefixes));
     prefixes.sort_unstable();
     prefixes.dedup();
-    Ok(prefixes)
+    let application =
+        [KeyRange::Span("\0".into(), "/quorate/".into()), KeyRange::From("/quorate0".into())];
+    let application = application.into_iter().filter(|_| with.covers_application());
+    Ok(application.chain(prefixes.into_iter().map(KeyRange::prefix)).collect())
 }
 
 /// Makes one pass, and returns the number of values that were rewritten.
@@ -171,11 +180,11 @@ async fn once(store: &SharedStore, with: &Encryption, seams: &Seams) -> Result<u
     let before = Marker::read(store).await?;
     let mut count = 0;
     let mut failure = None;
-    for prefix in concerned(store, with).await? {
-        if failure.is_some() && prefix == KEY_CHECK {
+    for range in concerned(store, with).await? {
+        if failure.is_some() && range.start() == KEY_CHECK {
             continue;
         }
-        let mut pages = Outdated::below(&prefix);
+        let mut pages = Outdated::within(range.clone());
         while let Some(kvs) = pages.next(store, with).await? {
             let begun = seams.clock.now();
             match rewrite_page(store, with, seams, &kvs).await {
@@ -183,7 +192,7 @@ async fn once(store: &SharedStore, with: &Encryption, seams: &Seams) -> Result<u
                 Err(error) if error.is_transient() => return Err(error),
                 Err(error) => failure = Some(error),
             }
-            if prefix == MACHINES_PREFIX {
+            if range.start() == MACHINES_PREFIX {
                 seams.clock.sleep(PAUSE_FACTOR * (seams.clock.now() - begun)).await;
             }
         }
@@ -207,8 +216,8 @@ async fn once(store: &SharedStore, with: &Encryption, seams: &Seams) -> Result<u
 pub async fn count_outdated(store: &SharedStore, with: &Encryption) -> Result<u64, Error> {
     let at_least = u64::from(!Stored::read(store).await?.follows(with));
     let mut count = 0;
-    for prefix in concerned(store, with).await? {
-        let mut pages = Outdated::below(&prefix);
+    for range in concerned(store, with).await? {
+        let mut pages = Outdated::within(range.clone());
         while let Some(kvs) = pages.next(store, with).await? {
             count += kvs.len() as u64;
         }
@@ -222,12 +231,13 @@ pub(crate) async fn first_unreadable(
     with: &Encryption,
     further: impl IntoIterator<Item = &String>,
 ) -> Result<Option<EncryptionError>, Error> {
-    let mut prefixes: BTreeSet<String> = further.into_iter().cloned().collect();
-    prefixes.extend(concerned(store, with).await?);
+    let mut ranges = concerned(store, with).await?;
+    let further = further.into_iter().cloned().map(KeyRange::prefix);
+    ranges.extend(Vec::from_iter(further.filter(|range| !ranges.contains(range))));
     // To this one every encrypted value is outdated, even if it has the name of a current key but another secret.
     let plaintext = Encryption::of_prefixes(&[], &[]);
-    for prefix in prefixes {
-        let mut pages = Outdated::below(&prefix);
+    for range in ranges {
+        let mut pages = Outdated::within(range.clone());
         while let Some(kvs) = pages.next(store, &plaintext).await? {
             if let Some(error) = kvs.iter().find_map(|kv| with.open(&kv.key, &kv.value).err()) {
                 return Ok(Some(error));
@@ -243,8 +253,8 @@ struct Outdated {
 }
 
 impl Outdated {
-    fn below(prefix: &str) -> Self {
-        Self { unread: Some(RangeRequest::prefix(prefix.to_owned()).limit(PAGE_SIZE)) }
+    fn within(range: KeyRange) -> Self {
+        Self { unread: Some(RangeRequest::new(range).limit(PAGE_SIZE)) }
     }
 
     async fn next(

@@ -6,6 +6,7 @@ mod attributes;
 mod boxed;
 mod case;
 mod fault;
+mod key;
 mod kind;
 mod schema;
 
@@ -99,6 +100,19 @@ pub fn derive_schema(input: TokenStream) -> TokenStream {
 }
 
 /// A main function that contains the async one unchanged, and runs it.
+/// Makes a struct or an enum a key of tables, indexes, timers and placements. It also implements `PartialOrd` and `Ord`,
+/// which compare the variants and then the fields in the order of their declaration. That is how stored keys sort.
+///
+/// Each field has to be a key, and the type has to derive `Clone`, `Debug`, `PartialEq`, `Eq`, `Serialize` and `Deserialize`.
+/// Attributes of serde that change what is written, such as `with`, `skip` or `tag`, are refused.
+///
+/// The code refers to `quorate_runtime::codec`. Name another path with `#[key(crate = "quorate::runtime::codec")]`.
+#[proc_macro_derive(Key, attributes(key))]
+pub fn derive_key(input: TokenStream) -> TokenStream {
+    let input = syn::parse_macro_input!(input);
+    key::derive(&input).unwrap_or_else(syn::Error::into_compile_error).into()
+}
+
 fn wrap(function: Vec<TokenTree>) -> TokenStream {
     let mut body = TokenStream::from_iter(function);
     body.extend(tokens("::quorate::run(main())"));

@@ -151,6 +151,26 @@ pub enum Error {
     /// No answer in time; the request may have been applied.
     #[error("request timed out")]
     Timeout,
+    /// An application's write may have been applied, or may still be. Repeating the write could apply it twice.
+    #[error(
+        "the write may have been applied ({reason}): read the state before you repeat the write, or \
+         repeat it under the same request id"
+    )]
+    Indeterminate {
+        /// Why there is no answer.
+        reason: String,
+    },
+    /// The grant or the term of the task that sent the write has ended. The write had no effect.
+    #[error(
+        "the write is refused, because the grant or the term of its task has ended: stop that work, \
+         or wrap a write that needs no fence in `unfenced`"
+    )]
+    FenceEnded,
+    /// An application's write could reach a key of the runtime.
+    #[error(
+        "keys below /quorate/ are reserved for the runtime: write or delete under another prefix"
+    )]
+    ReservedKey,
     /// The store has stopped for good: its disk failed or its data is damaged.
     #[error("store failed and must be restarted: {reason}")]
     Fatal {
@@ -164,7 +184,10 @@ impl Error {
     #[must_use]
     pub fn certainty(&self) -> Certainty {
         match self {
-            Self::Timeout | Self::Fatal { .. } | Self::AlreadyApplied { .. } => Certainty::Unknown,
+            Self::Timeout
+            | Self::Indeterminate { .. }
+            | Self::Fatal { .. }
+            | Self::AlreadyApplied { .. } => Certainty::Unknown,
             Self::Unavailable { certainty, .. } => *certainty,
             _ => Certainty::DefinitelyNot,
         }
@@ -185,6 +208,15 @@ impl Error {
     pub fn decode_unavailable(reason: impl Into<String>, certainty: Certainty) -> Self {
         let reason = reason.into();
         Self::Unavailable { kind: Unavailability::decode(&reason), reason, certainty }
+    }
+
+    /// The error of a write as an application gets it. If the write may have been applied, the error is not transient.
+    #[must_use]
+    pub fn of_write(self) -> Self {
+        if self.is_transient() && self.certainty() == Certainty::Unknown {
+            return Self::Indeterminate { reason: self.to_string() };
+        }
+        self
     }
 
     /// Whether the same request may succeed later without being changed.

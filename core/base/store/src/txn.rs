@@ -45,6 +45,33 @@ pub struct Compare {
 }
 
 impl Compare {
+    /// Whether the condition holds, given the keys that exist in its range.
+    #[doc(hidden)]
+    pub fn holds_for<'a>(&self, found: impl IntoIterator<Item = &'a KeyValue>) -> bool {
+        let mut found = found.into_iter().peekable();
+        if found.peek().is_none() {
+            let has_value = matches!(self.target, CompareTarget::Value(_));
+            return !has_value && self.holds_for_key(&KeyValue::default());
+        }
+        found.all(|kv| self.holds_for_key(kv))
+    }
+
+    fn holds_for_key(&self, kv: &KeyValue) -> bool {
+        let ordering = match &self.target {
+            CompareTarget::Version(version) => kv.version.cmp(version),
+            CompareTarget::CreateRevision(revision) => kv.create_revision.cmp(revision),
+            CompareTarget::ModRevision(revision) => kv.mod_revision.cmp(revision),
+            CompareTarget::Value(value) => kv.value.cmp(value),
+            CompareTarget::Lease(lease) => kv.lease.cmp(lease),
+        };
+        match self.op {
+            CompareOp::Equal => ordering.is_eq(),
+            CompareOp::NotEqual => ordering.is_ne(),
+            CompareOp::Greater => ordering.is_gt(),
+            CompareOp::Less => ordering.is_lt(),
+        }
+    }
+
     /// The key does not exist.
     pub fn absent(key: impl Into<Bytes>) -> Self {
         Self::mod_revision(key, Revision::NONE)

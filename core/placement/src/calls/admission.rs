@@ -6,6 +6,7 @@ use super::{CallError, CallErrorKind, Origin, origin};
 use crate::Grant;
 use crate::context::Context;
 use crate::grant::{Attached, OpenCall};
+use quorate_coordination::unstable::TaskFence;
 use quorate_metrics::guard::Call;
 use std::fmt;
 use std::future::poll_fn;
@@ -27,7 +28,7 @@ impl<S> Owned<S> {
         Self { grant, state }
     }
 
-    /// The grant under which the call has begun. Fence writes with it.
+    /// The grant under which the call has begun. The handler's writes carry its fence.
     #[must_use]
     pub fn grant(&self) -> &Grant {
         &self.grant
@@ -111,12 +112,18 @@ impl Admission {
         Owned { grant: call.grant.clone(), state }
     }
 
+    /// What the handler carries: its own grant, and never that of a caller in the same task.
+    pub(super) fn task_fence(&self) -> TaskFence {
+        self.item.as_ref().map(|(call, _)| call.grant.task_fence()).unwrap_or_default()
+    }
+
     /// Runs a handler for as long as the grant is valid. That is checked after the handler's last step as
     /// well, so an answer from memory is one of the owner.
-    pub(super) async fn run<T>(
+    pub(super) async fn run<T, F: Future<Output = Result<T, CallError>>>(
         &self,
-        handler: impl Future<Output = Result<T, CallError>>,
+        handler: impl FnOnce() -> F,
     ) -> Result<T, CallError> {
+        let handler = self.task_fence().around(self.task_fence().during(handler));
         let Some((call, _)) = &self.item else { return handler.await };
         let grant = &call.grant;
         let lost = || CallError::begun(CallErrorKind::Lost, "the grant has ended during the call");
@@ -138,9 +145,9 @@ impl Admission {
     }
 
     /// As [`Admission::run`], for a handler that no move waits for.
-    pub(super) async fn run_until_revoked(
+    pub(super) async fn run_until_revoked<F: Future<Output = Result<(), CallError>>>(
         &self,
-        handler: impl Future<Output = Result<(), CallError>>,
+        handler: impl FnOnce() -> F,
     ) -> Result<(), CallError> {
         let Some((call, _)) = &self.item else { return self.run(handler).await };
         tokio::select! {

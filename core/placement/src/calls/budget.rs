@@ -1,4 +1,5 @@
-//! Bounds the calls that are under way, by their number and by the bytes of their requests.
+//! Bounds the calls that are under way, by their number and by the bytes of their requests and of the replies that
+//! wait for their readers.
 
 use super::{CallError, CallErrorKind};
 use crate::signal::Signal;
@@ -12,6 +13,7 @@ const MAX_BYTES: usize = 256 << 20;
 pub(super) struct Budgets {
     pub(super) calls: Budget,
     pub(super) streams: Budget,
+    pub(super) replies: Budget,
 }
 
 #[derive(Clone)]
@@ -41,7 +43,11 @@ impl Budgets {
             let what = format!("{direction} {what}");
             Budget(Arc::new(Inner { what, limit, used: Signal::default() }))
         };
-        Self { calls: budget("calls", MAX_CALLS), streams: budget("streams", MAX_STREAMS) }
+        Self {
+            calls: budget("calls", MAX_CALLS),
+            streams: budget("streams", MAX_STREAMS),
+            replies: budget("unread replies", MAX_STREAMS),
+        }
     }
 }
 

@@ -150,7 +150,7 @@ impl Callee {
         request: Q,
     ) -> Result<A, CallError> {
         let call =
-            guarded(handler.name, async { admission.run(direct(&admission, request)).await });
+            guarded(handler.name, async { admission.run(|| direct(&admission, request)).await });
         let instance = target.instance();
         let began = instance.clock().now();
         let outcome = timeout(instance.clock(), self.timeout, call).await;
@@ -214,7 +214,8 @@ impl Target {
         key: &K,
         role: Role,
     ) -> Result<Self, CallError> {
-        let key = context.locate(key).map_err(|error| CallError::of_lookup(&error.into()))?;
+        let key =
+            quorate_codec::key::to_vec(key).map_err(|error| CallError::of_lookup(&error.into()))?;
         context
             .check_size("key", key.len(), MAX_KEY_BYTES)
             .map_err(|error| CallError::refused(CallErrorKind::Invalid, error.to_string()))?;

@@ -191,11 +191,24 @@ impl Instance {
             drop(sender.send(Reply::of(outcome)).await);
         });
         let task = self.endpoint.starting.spawn(call).await;
-        let replies = stream::unfold(Some((replies, task, share)), async |open| {
-            let mut open = open?;
-            let reply = open.0.recv().await.unwrap_or_else(|| Reply::Failed(dropped()));
-            let is_last = matches!(reply, Reply::Done(_) | Reply::Failed(_));
-            Some((reply, (!is_last).then_some(open)))
+        let budget = self.endpoint.incoming.replies.clone();
+        let replies = stream::unfold(Some((replies, budget, None, (task, share))), async |open| {
+            let (mut replies, budget, unread, running) = open?;
+            // The transport asks for the next reply once the last one is on its way.
+            drop(unread);
+            let reply = replies.recv().await.unwrap_or_else(|| Reply::Failed(dropped()));
+            let unread = match &reply {
+                Reply::Item(item) => match budget.take(item.len()) {
+                    Ok(share) => Some(share),
+                    Err(refusal) => {
+                        let error = CallError::begun(CallErrorKind::Overloaded, refusal.message());
+                        return Some((Reply::Failed(error), None));
+                    }
+                },
+                Reply::Accepted => None,
+                Reply::Done(_) | Reply::Failed(_) => return Some((reply, None)),
+            };
+            Some((reply, Some((replies, budget, unread, running))))
         });
         Ok(replies.boxed())
     }

@@ -6,7 +6,7 @@ use std::error::Error as StdError;
 
 /// A call has no answer, or a stream has ended early.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{message}")]
+#[error("{message}{}", self.caution())]
 pub struct CallError {
     kind: CallErrorKind,
     may_have_run: bool,
@@ -51,7 +51,7 @@ pub enum CallErrorKind {
     /// The request is too large, or cannot be encoded or decoded.
     Invalid,
     /// The handler has returned an error or panicked, or its answer cannot be sent or decoded. The handler of
-    /// an `Instance` passes on whether its error is transient, or one of invalid input.
+    /// an `Instance` passes on whether its error is [transient](CallError::is_transient_if_idempotent), or one of invalid input.
     Failed,
     /// The deadline has passed while the call was under way.
     Timeout,
@@ -74,9 +74,16 @@ impl CallError {
         self.may_have_run
     }
 
-    /// Whether the same call may succeed later without any intervention, provided that it is safe to repeat.
+    /// Whether the same call may succeed later without any intervention, and has not run.
     #[must_use]
     pub fn is_transient(&self) -> bool {
+        !self.may_have_run && self.is_transient_if_idempotent()
+    }
+
+    /// Whether the same call may succeed later, although it may have run. Repeat such a call only if running twice does no
+    /// harm, as with a read or a subscription.
+    #[must_use]
+    pub fn is_transient_if_idempotent(&self) -> bool {
         use CallErrorKind::{Lost, Moved, Overloaded, Timeout, Unavailable};
         matches!(self.kind, Unavailable | Overloaded | Timeout | Lost | Moved)
             || self.class == ErrorClass::Transient
@@ -86,6 +93,19 @@ impl CallError {
     #[must_use]
     pub fn is_invalid_input(&self) -> bool {
         self.kind == CallErrorKind::Invalid || self.class == ErrorClass::InvalidInput
+    }
+
+    /// The text without [`Self::caution`].
+    pub(super) fn message(&self) -> &str {
+        &self.message
+    }
+
+    fn caution(&self) -> &'static str {
+        if self.may_have_run && self.is_transient_if_idempotent() {
+            " (the call may have run: see `is_transient_if_idempotent`)"
+        } else {
+            ""
+        }
     }
 
     pub(super) fn class(&self) -> ErrorClass {

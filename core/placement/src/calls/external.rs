@@ -188,7 +188,7 @@ impl Destination {
                 Ok(replies) => return Ok(replies),
                 Err(error) => error,
             };
-            if error.is_transient() {
+            if error.is_transient_if_idempotent() {
                 self.client.locations.lock().remove(&self.question);
             }
             if !error.is_misdirected() {

@@ -84,7 +84,7 @@ impl<K, S: Send + Sync + 'static> Handlers<K, S> {
     where
         K: Key,
     {
-        let grant = self.context.grant(&self.context.locate(key).ok()?)?;
+        let grant = self.context.grant(&quorate_codec::key::to_vec(key).ok()?)?;
         let state = grant.attached_as()?;
         Some(Owned::new(grant, state))
     }

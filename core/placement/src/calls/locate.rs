@@ -50,7 +50,8 @@ impl Instance {
         if let Some(difference) = context.item_type.key_type.difference(key_type) {
             return Err(invalid(difference));
         }
-        let key = context.item_type.locate(&context, key).map_err(invalid)?.into();
+        context.item_type.check_key(key).map_err(invalid)?;
+        let key = key.clone();
         let role = if *role == Role::AnyReplica { *role } else { Role::of_owner(&context) };
         Ok(Target::Item { context, key, role })
     }

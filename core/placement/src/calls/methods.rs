@@ -82,7 +82,7 @@ impl Handler {
             let handle = handle.clone();
             async move {
                 let request = wire::decode_request(&request)?;
-                wire::encode_answer(&admission.run(handle(&admission, request)).await?)
+                wire::encode_answer(&admission.run(|| handle(&admission, request)).await?)
             }
             .boxed()
         };
@@ -108,7 +108,7 @@ impl Handler {
             async move {
                 let request = wire::decode_request(&request)?;
                 let responder = Responder::new(pipes.accept().await?);
-                admission.run_until_revoked(handle(&admission, (request, responder))).await?;
+                admission.run_until_revoked(|| handle(&admission, (request, responder))).await?;
                 Ok(Bytes::new())
             }
             .boxed()

@@ -94,7 +94,15 @@ impl Relays {
 }
 
 impl Relayed {
-    /// A server does not wait for upgraded connections either.
+    /// Waits until the handler has dropped the body of the request.
+    pub(super) async fn upload_ended(&self) {
+        let input = self.inputs.lock().get(&self.id).cloned();
+        if let Some(input) = input {
+            input.uploads.closed().await;
+        }
+    }
+
+    /// A server does not wait for upgraded connections either, nor for a handler that has responded.
     pub(super) fn upgrade(&mut self) {
         self.hold = self.stragglers.subscribe();
     }

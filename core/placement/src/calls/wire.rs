@@ -155,7 +155,7 @@ impl Reply {
                     0
                 };
                 let head = [1, position(&ERROR_KINDS, error.kind()), progress];
-                let reason = error.to_string();
+                let reason = error.message();
                 let reason = &reason[..reason.floor_char_boundary(MAX_REASON_BYTES)];
                 [&head, reason.as_bytes()].concat().into()
             }

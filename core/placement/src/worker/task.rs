@@ -8,6 +8,7 @@ use crate::item::StoredGrant;
 use crate::unstable::Reservation;
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use quorate_coordination::unstable::TaskFence;
 use quorate_metrics::guard::Call;
 use quorate_seams::sync::RwLock;
 use quorate_seams::{Task, spawn, timeout};
@@ -136,7 +137,8 @@ impl Future for WhileLeased {
             return Poll::Ready(());
         }
         let guard = ownership.guard().stuck_after(Duration::MAX);
-        let outcome = match guard.run(|| stage.poll(&ownership.channels, cx)) {
+        let fence = TaskFence::new(ownership.channels.clone());
+        let outcome = match fence.during(|| guard.run(|| stage.poll(&ownership.channels, cx))) {
             Ok(polled) => std::task::ready!(polled),
             Err(panic) => Err(format!("it panicked: {}", panic.message())),
         };

@@ -12,6 +12,7 @@ pub(super) struct VotingSettings {
     pub(super) policy: Option<VoterPolicy>,
     seeded: Option<AutopilotSettings>,
     pub(super) founder: Option<InstanceId>,
+    pub(super) may_found: bool,
 }
 
 impl ClusterBuilder {
@@ -67,6 +68,7 @@ impl ClusterBuilder {
         }
         self.profile.describe(&mut own);
         own.founder = self.voting.founder.take();
+        own.may_found = self.voting.may_found;
         own.voters = self.voting.policy.take().unwrap_or_default();
         self.peer_launcher =
             Some(Arc::new(move |settings| Ok(Arc::new(SeedLauncher::new(own.clone(), settings)))));

@@ -113,6 +113,13 @@ impl StoreConfig {
         self
     }
 
+    /// Permits seeds beyond loopback to found a cluster without [`Instance::found`](quorate_runtime::Instance::found). Set it
+    /// only for the first start: seeds that have all lost their disks would found an empty cluster.
+    pub fn may_found(mut self, may_found: bool) -> Self {
+        self.0.voting.may_found = may_found;
+        self
+    }
+
     /// How many servers vote: an odd number, the same on all servers. The others are learners, and one of them takes
     /// over the vote of a server that stays silent. Without this or [`Self::replace_voter_after`], every server that joins
     /// with a token votes until it is removed.

@@ -18,6 +18,10 @@ impl StateMachine for Tasks {
     type Rejection = ();
     type Value = ();
 
+    fn schema(schema: &mut quorate::runtime::Schema<Self>) {
+        schema.reconciler(DONE);
+    }
+
     fn apply(&self, state: &mut State<'_>, (id, is_done): (u32, bool)) -> Result<(), ()> {
         state.table(DONE).insert(&id, &is_done);
         Ok(())

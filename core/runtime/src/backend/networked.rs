@@ -16,12 +16,15 @@ use quorate_store::SharedStore;
 use quorate_types::{ClusterId, Revision};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// How long a shutdown tries to withdraw the announcements, which otherwise expire.
 const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) struct Networked {
+    /// Whether the instance has said that it will not return.
+    has_left: AtomicBool,
     joined: Joined,
     /// Its encryption keys and its settings, as the others see them.
     presence: Arc<Presence>,
@@ -80,6 +83,7 @@ impl Networked {
             }
         }
         Ok(Self {
+            has_left: AtomicBool::new(false),
             joined: joined?,
             presence,
             _renewal: renewal,
@@ -165,6 +169,7 @@ impl Backend for Networked {
     }
 
     async fn leave(&self) -> Result<()> {
+        self.has_left.store(true, Ordering::Relaxed);
         Ok(self.autopilot.leave().await?)
     }
 
@@ -181,8 +186,15 @@ impl Backend for Networked {
     }
 
     async fn withdraw(&self) {
-        let withdrawal = join(self.joined.announcement.withdraw(), self.presence.withdraw());
-        timeout(&*self.clock, WITHDRAW_TIMEOUT, withdrawal).await;
+        let announcement = &self.joined.announcement;
+        let withdrawal = async {
+            if self.has_left.load(Ordering::Relaxed) {
+                announcement.withdraw().await
+            } else {
+                announcement.suspend().await
+            }
+        };
+        timeout(&*self.clock, WITHDRAW_TIMEOUT, join(withdrawal, self.presence.withdraw())).await;
     }
 
     async fn await_release(&self, limit: Duration) {

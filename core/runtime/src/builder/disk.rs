@@ -49,11 +49,11 @@ impl InstanceBuilder {
         self
     }
 
-    /// Encrypts rows and the items of placements, in the Raft log, in the state and in backups.
+    /// Encrypts rows, the items of placements and the values of maps and the store, in the Raft log, in the state and in backups.
     /// Their keys and indexed fields stay readable. Every instance needs the keyring; keep it outside
     /// the data directory, and back it up. Its first key encrypts once all live instances have that key.
     pub fn encryption(mut self, keys: impl Into<Keyring>) -> Self {
-        self.store.encryption = Some(keys.into().to_encryption());
+        self.store.encryption = Some(keys.into().to_encryption().with_application());
         self
     }
 
@@ -76,6 +76,7 @@ impl InstanceBuilder {
         let schedule = self.store.backup_schedule()?;
         let compared = Settings::of_instance(&self.store, self.profile.lease, &own);
         let is_standalone = own.is_standalone;
+        let declines_lead = self.network.never_leads;
         let has_started = self.store.machines.defer_until_started();
         let monitor = self.profile.monitor.get_or_insert_default().clone();
         let backend = Networked::start(own, dir, &self.store, self.profile.lease, &monitor).await?;
@@ -91,6 +92,7 @@ impl InstanceBuilder {
         if !is_standalone {
             tasks.push(instance.compare_settings(presence, compared));
         }
+        tasks.extend(declines_lead.then(|| spawn(instance.clone().decline_leadership())));
         tasks.extend(schedule.map(|schedule| spawn(take_backups(instance.clone(), schedule))));
         let instance = instance.run(tasks).await?;
         has_started.send_replace(true);

@@ -18,6 +18,7 @@ const VARIABLES: &[(&str, Apply<InstanceBuilder>)] = &[
     ("QUORATE_SEEDS", |builder, text| Ok(builder.seeds(addresses(text)))),
     ("QUORATE_DNS", |builder, text| Ok(builder.dns(text))),
     ("QUORATE_FOUNDER", |builder, text| Ok(builder.founder(parse(text, "an instance's id")?))),
+    ("QUORATE_MAY_FOUND", |builder, text| Ok(builder.may_found(flag(text)?))),
     ("QUORATE_SECRET", |builder, text| Ok(builder.secret(text.parse()?))),
     ("QUORATE_SECRET_FILE", |builder, path| Ok(builder.secret(Secret::read(path)?))),
     ("QUORATE_NAME", |builder, text| Ok(builder.name(text))),
@@ -32,6 +33,7 @@ const VARIABLES: &[(&str, Apply<InstanceBuilder>)] = &[
     ("QUORATE_DRAIN_TIMEOUT", |builder, text| Ok(builder.drain_timeout(duration(text)?))),
     ("QUORATE_LEAVE_ON_STOP", |builder, text| Ok(builder.leave_on_stop(flag(text)?))),
     ("QUORATE_MAY_VOTE", |builder, text| Ok(builder.may_vote(flag(text)?))),
+    ("QUORATE_MAY_LEAD", |builder, text| Ok(builder.may_lead(flag(text)?))),
     ("QUORATE_REPLACE_VOTER_AFTER", |builder, text| {
         Ok(builder.replace_voter_after(duration(text)?))
     }),
@@ -82,7 +84,7 @@ impl Instance {
     /// | `QUORATE_OFFERS` | `cpu=4000,memory=8589934592` |
     /// | `QUORATE_DEVICES` | `gpu=0 1,tape=st0` |
     /// | `QUORATE_CAPACITY`, `QUORATE_VOTERS`, `QUORATE_STANDBYS` | `5` |
-    /// | `QUORATE_MAY_VOTE`, `QUORATE_LEAVE_ON_STOP` | `false` |
+    /// | `QUORATE_MAY_FOUND`, `QUORATE_MAY_VOTE`, `QUORATE_MAY_LEAD`, `QUORATE_LEAVE_ON_STOP` | `false` |
     /// | `QUORATE_LEASE`, `QUORATE_DRAIN_TIMEOUT`, `QUORATE_REPLACE_VOTER_AFTER` | `10s`, `1m30s` |
     /// | `QUORATE_ENCRYPTION_KEYS_FILE` | the file of a [`Keyring`] |
     /// | `QUORATE_QUOTA` | `8GiB` |

@@ -24,7 +24,9 @@ pub(super) struct NetworkSettings {
     voters: VoterPolicy,
     standbys: Option<usize>,
     promote_after: Option<Duration>,
+    may_found: bool,
     never_votes: bool,
+    pub(super) never_leads: bool,
     simulated: Option<SharedNetwork>,
 }
 
@@ -44,9 +46,9 @@ impl InstanceBuilder {
         self
     }
 
-    /// The addresses of the founders, the same on every instance. The cluster is founded when all
-    /// of them agree. Other instances join through any of them. An instance with neither seeds nor
-    /// [`dns`](Self::dns) founds a cluster alone.
+    /// The addresses of the founders, the same on every instance. They found the cluster together,
+    /// after [`Instance::found`] or with [`may_found`](Self::may_found); on loopback they need neither.
+    /// Other instances join through any of them.
     pub fn seeds<S: Into<String>>(mut self, seeds: impl IntoIterator<Item = S>) -> Self {
         self.network.seeds = Some(seeds.into_iter().map(Into::into).collect());
         self
@@ -59,7 +61,14 @@ impl InstanceBuilder {
         self
     }
 
-    /// Lets the instance with this id found the cluster. A waiting instance logs its id, which is
+    /// Permits the seeds to found a cluster without [`Instance::found`], as an installer may for the first start. Do not
+    /// leave it set: seeds that have all lost their disks would found an empty cluster.
+    pub fn may_found(mut self, may_found: bool) -> Self {
+        self.network.may_found = may_found;
+        self
+    }
+
+    /// Lets the instance with this id found the cluster alone. A waiting instance logs its id, which is
     /// lost with its disk, so the setting can stay on all instances.
     pub fn founder(mut self, id: InstanceId) -> Self {
         self.network.founder = Some(id);
@@ -88,6 +97,13 @@ impl InstanceBuilder {
     /// Whether this instance may be given the data and a vote, as it may by default.
     pub fn may_vote(mut self, may_vote: bool) -> Self {
         self.network.never_votes = !may_vote;
+        self
+    }
+
+    /// Whether this instance may stay the leader, as it may by default. Without that it still votes, and leads only until
+    /// another voter can. That suits a small third machine beside two servers.
+    pub fn may_lead(mut self, may_lead: bool) -> Self {
+        self.network.never_leads = !may_lead;
         self
     }
 
@@ -139,6 +155,7 @@ impl InstanceBuilder {
         own.seeds = network.seeds.unwrap_or_default();
         own.dns = network.dns;
         own.founder = network.founder;
+        own.may_found = network.may_found;
         own.voters = network.voters;
         own.standbys = network.standbys;
         own.promote_after = network.promote_after;
@@ -150,7 +167,9 @@ impl InstanceBuilder {
 
 impl NetworkSettings {
     fn check(&self) -> Result<()> {
-        if self.seeds.as_ref().is_some_and(Vec::is_empty) && self.dns.is_none() {
+        // No list of seeds can name a port that has yet to be chosen.
+        let has_fixed_port = self.address.as_ref().is_some_and(|it| !it.trim_end().ends_with(":0"));
+        if self.seeds.as_ref().map_or(has_fixed_port, Vec::is_empty) && self.dns.is_none() {
             let reason = "none are set, so every instance would found a cluster of its own: list the \
                           founders (QUORATE_SEEDS), which may be this instance alone";
             return Err(Error::setting("seeds", reason));
@@ -172,8 +191,9 @@ impl NetworkSettings {
 
 /// # Founding by hand
 impl Instance {
-    /// Tells the waiting instance at this address to found the cluster. Instances that find each
-    /// other by [`dns`](InstanceBuilder::dns) need that once, on one of them.
+    /// Permits the seeds to found the cluster, through the seed at this address, and waits until they have. Repeating the
+    /// call on any seed is harmless. Of instances that have only [`dns`](InstanceBuilder::dns), the one at this address
+    /// founds the cluster alone, so always call the same one.
     ///
     /// # Errors
     /// That instance cannot be reached with this secret, or refuses.

@@ -99,7 +99,7 @@ pub(super) enum Action {
         /// A file that does not exist yet
         file: PathBuf,
     },
-    /// Tell one waiting instance to found the cluster, where there is only a DNS name
+    /// Permit waiting instances to found a new cluster: needed once, at the first start
     Found {
         /// Its host:port [default: QUORATE_ADDRESS]
         address: Option<String>,

@@ -1,6 +1,7 @@
 //! The settings of a client, and how it connects.
 
 use super::{Access, ClusterClient, Shared, upkeep};
+use crate::application_encryption;
 use crate::backend::NetworkTransport;
 use crate::operator::OperatorClient;
 use crate::operator::protocol::Greeting;
@@ -74,7 +75,7 @@ impl ClusterClientBuilder {
         self
     }
 
-    /// The keys of a cluster that encrypts its rows. A client needs them if it has a machine.
+    /// The keys of a cluster that encrypts its rows. A client needs them if it has a machine, or uses maps or the store.
     pub fn encryption(mut self, keys: impl Into<Keyring>) -> Self {
         self.keys = Some(keys.into());
         self
@@ -99,12 +100,26 @@ impl ClusterClientBuilder {
         raw.set_remote(remote.clone(), remote.clone());
         let close = CloseOnDrop(raw.clone());
         let needs_keys = keys.is_some() || !machines.is_empty();
-        let keys = keys.map(|keys| Arc::new(keys.to_encryption()));
-        let encryption = Participant::unannounced(raw.clone(), keys, seams);
+        let keys = keys.map(|keys| Arc::new(keys.to_encryption().with_application()));
+        let encryption = Participant::unannounced(raw.clone(), keys.clone(), seams);
         let proposer = Arc::new(Unannounced::new(machines.clone(), raw.clone(), raw.clone()));
         if greeting.unreadiness.is_none() && needs_keys {
             proposer.check().await?;
             encryption.check_keys().await?;
+        }
+
+        let mut encrypting = None;
+        match &keys {
+            Some(keys) if greeting.unreadiness.is_none() => {
+                encrypting = application_encryption::begin(
+                    raw.clone(),
+                    (**keys).clone(),
+                    seams.clock.clone(),
+                )
+                .await?;
+            }
+            Some(keys) => keys.cover_application(),
+            None => {}
         }
 
         let transport = Arc::new(NetworkTransport(network.clone()));
@@ -122,6 +137,8 @@ impl ClusterClientBuilder {
         };
         let shared = Shared {
             _upkeep: spawn(upkeep.run(failure)),
+            _encrypting: encrypting,
+            is_encrypted: keys.is_some(),
             _close: close,
             cluster_id: lineage.cluster,
             operator,

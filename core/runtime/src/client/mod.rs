@@ -47,6 +47,8 @@ pub struct ClusterClient(Arc<Shared>);
 
 struct Shared {
     _upkeep: Task<()>,
+    _encrypting: Option<Task<()>>,
+    is_encrypted: bool,
     _close: CloseOnDrop,
     cluster_id: ClusterId,
     operator: Arc<OperatorClient>,
@@ -66,7 +68,9 @@ impl ClusterClient {
     /// It was not added with [`ClusterClientBuilder::machine`].
     pub fn machine<M: StateMachine>(&self) -> Result<Client<M>> {
         let Shared { machines, proposer, operator, .. } = &*self.0;
-        Ok(machines.client(self.0.store.clone(), proposer.clone(), &operator.seams)?)
+        Ok(machines
+            .client(self.0.store.clone(), proposer.clone(), &operator.seams)?
+            .in_cluster(self.0.cluster_id))
     }
 
     /// As [`Instance::map`](crate::Instance::map).
@@ -78,7 +82,7 @@ impl ClusterClient {
     /// As [`Instance::store`](crate::Instance::store).
     #[must_use]
     pub fn store(&self) -> SharedStore {
-        ApplicationStore::around(self.0.store.clone())
+        ApplicationStore::around(self.0.store.clone(), self.0.cluster_id, self.0.is_encrypted)
     }
 
     /// Waits until the client can no longer work, and returns [`Error::Failed`]: one of its machines is older than the version

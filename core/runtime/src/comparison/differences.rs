@@ -7,6 +7,7 @@ use super::Settings;
 use futures::future::join;
 use quorate_coordination::unstable::Presence;
 use quorate_coordination::{Changes, RangeWatcher};
+use quorate_machine::Machines;
 use quorate_metrics::{Page, Type};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{SharedClock, Task, spawn};
@@ -21,6 +22,12 @@ use tokio::sync::Notify;
 const PREFIX: &str = "/quorate/instance-settings/";
 /// Published among the settings, but not compared.
 const VERSION_KEY: &str = "quorate";
+/// Published too, and not compared: the reconcilers that the instance has started, one on each line.
+const RECONCILERS_KEY: &str = "reconcilers";
+/// How often an instance looks whether these have changed.
+const RECONCILERS_INTERVAL: Duration = Duration::from_secs(5);
+/// Precedes the name of a placement among the settings.
+const PLACEMENT: &str = "placement ";
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The pause after an error that ends a watch.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -52,6 +59,7 @@ impl Comparison {
         store: SharedStore,
         presence: Arc<Presence>,
         own: Settings,
+        machines: Machines,
         restored_at: Revision,
         clock: SharedClock,
     ) -> (Arc<Self>, Task<()>) {
@@ -59,14 +67,14 @@ impl Comparison {
         let comparison = Arc::new(Self { presence, restored_at, state, has_grown: Notify::new() });
         let shared = Arc::clone(&comparison);
         let task = spawn(async move {
-            join(shared.publish(), shared.follow(store, clock)).await;
+            join(shared.publish(&machines, clock.clone()), shared.follow(store, clock)).await;
         });
         (comparison, task)
     }
 
     /// Adds the policy of a placement. One that is already open keeps its policy.
     pub(crate) fn add_placement(&self, name: &str, policy: String) {
-        let setting = format!("placement {name}");
+        let setting = format!("{PLACEMENT}{name}");
         let mut state = self.state.lock();
         if state.own.contains_key(&setting) {
             return;
@@ -96,15 +104,54 @@ impl Comparison {
         }
     }
 
-    async fn publish(&self) {
+    /// Each reconciler that another instance has started, with the name of such an instance.
+    pub(crate) fn reconcilers(&self) -> BTreeMap<String, String> {
+        let mut all = BTreeMap::new();
+        for (instance, values) in &self.state.lock().others {
+            let names = values.get(RECONCILERS_KEY).into_iter().flat_map(|text| text.lines());
+            all.extend(names.map(|name| (name.to_owned(), instance.clone())));
+        }
+        all
+    }
+
+    /// Each placement for which another instance has another policy, with the name of such an instance.
+    pub(crate) fn differing_policies(&self) -> BTreeMap<String, String> {
+        let state = self.state.lock();
+        let policies = state.own.iter().filter(|(setting, _)| setting.starts_with(PLACEMENT));
+        let difference = |(setting, own): (&String, &String)| {
+            let mut others = state.others.iter();
+            let (name, _) =
+                others.find(|(_, other)| other.get(setting).is_some_and(|it| it != own))?;
+            Some((setting.clone(), name.clone()))
+        };
+        policies.filter_map(difference).collect()
+    }
+
+    async fn publish(&self, machines: &Machines, clock: SharedClock) {
         loop {
+            let reconcilers = machines.started_reconcilers();
             let mut values = self.state.lock().own.clone();
             values.insert(VERSION_KEY.to_owned(), VERSION.to_owned());
+            if !reconcilers.is_empty() {
+                values.insert(
+                    RECONCILERS_KEY.to_owned(),
+                    Vec::from_iter(reconcilers.clone()).join("\n"),
+                );
+            }
             let text = serde_json::json!(values).to_string();
             if let Err(error) = self.presence.publish(PREFIX, text.into()).await {
                 tracing::debug!(%error, "the settings will be published later");
             }
-            self.has_grown.notified().await;
+            let has_started_others = async {
+                while machines.started_reconcilers() == reconcilers {
+                    clock.tick(RECONCILERS_INTERVAL).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = self.has_grown.notified() => {}
+                () = has_started_others => {}
+            }
         }
     }
 

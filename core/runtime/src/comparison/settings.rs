@@ -27,7 +27,7 @@ impl Settings {
         settings.set("encryption", list(scopes.flatten()));
         settings.set("history", history);
         settings.set("lease", format!("{lease:?}"));
-        settings.set("machines", list(store.machines.versions().into_keys()));
+        settings.set("machines", list(store.machines.names().into_iter().map(str::to_owned)));
         settings.set("quota", store.limits.quota.to_string());
         settings.set("timing", format!("heartbeat {heartbeat:?}, election {election:?}"));
         settings

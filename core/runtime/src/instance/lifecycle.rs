@@ -58,10 +58,9 @@ impl Instance {
     /// The last step of a builder's start. Returns the handle that keeps the instance running.
     pub(crate) async fn run(self, mut tasks: Vec<Task<()>>) -> Result<Self> {
         let owner = Arc::new(StopOnDrop::new(&self));
-        let clock = self.clock();
         let registered = tokio::select! {
             biased;
-            registered = retry(&*clock, || self.register_unless_full()) => match registered {
+            registered = self.prepare(&mut tasks) => match registered {
                 // A failure closes the store before its cause is known.
                 Err(_) if self.shared.endpoints.is_closed() => Err(self.failed().await),
                 registered => registered,
@@ -82,6 +81,40 @@ impl Instance {
         tasks.push(spawn(self.clone().release_on_failure()));
         self.with_running(|running| running.tasks = tasks)?;
         Ok(Self { owner: Some(owner), ..self })
+    }
+
+    /// Begins to encrypt the application's values, and then does as [`Self::register_unless_full`].
+    #[cfg_attr(
+        not(feature = "client"),
+        allow(unused_variables, clippy::ptr_arg, reason = "encryption needs that feature")
+    )]
+    async fn prepare(&self, tasks: &mut Vec<Task<()>>) -> Result<bool> {
+        let clock = self.clock();
+        #[cfg(feature = "client")]
+        if let Some(keys) = &self.shared.settings.encryption {
+            let begin = || {
+                crate::application_encryption::begin(
+                    self.unguarded_store(),
+                    keys.clone(),
+                    self.clock(),
+                )
+            };
+            tasks.extend(retry(&*clock, begin).await?);
+        }
+        retry(&*clock, || self.register_unless_full()).await
+    }
+
+    /// Keeps this instance's member from campaigning, and hands the lead on if it is elected anyway.
+    #[cfg(feature = "raft")]
+    pub(crate) async fn decline_leadership(self) {
+        loop {
+            for member in self.maintenance().running() {
+                if let Some(member) = member.durable() {
+                    member.core().decline_leadership().await;
+                }
+            }
+            self.clock().tick(POLL_INTERVAL).await;
+        }
     }
 
     /// Returns whether there was room. An instance must start without, so that it can vote and make some.

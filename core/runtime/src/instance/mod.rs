@@ -210,6 +210,17 @@ impl Instance {
         instance
     }
 
+    /// Tells its cluster from the others in this process, also in memory.
+    pub(crate) fn cluster_key(&self) -> ClusterId {
+        let Shared { cluster_id, memory, .. } = &*self.shared;
+        if cluster_id.0 != 0 {
+            return *cluster_id;
+        }
+        let address =
+            memory.as_ref().map_or(Arc::as_ptr(&self.shared).addr(), |it| Arc::as_ptr(it).addr());
+        ClusterId(address as u64)
+    }
+
     /// The ledger of its resources. It works before the instance has registered.
     pub(crate) fn inventory(&self) -> &Inventory {
         &self.shared.inventory

@@ -102,6 +102,17 @@ impl Instance {
         Ok(self.register().await?.instances()?)
     }
 
+    /// Reports each live instance as joined, and then every instance that joins, restarts, stops or is lost. The stream is
+    /// silent while this instance is cut off, and ends when it stops.
+    ///
+    /// # Errors
+    /// This instance has stopped.
+    pub async fn instance_changes(
+        &self,
+    ) -> Result<futures::stream::BoxStream<'static, crate::InstanceChange>> {
+        Ok(self.register().await?.instance_changes())
+    }
+
     /// Moves this instance's items and workloads to others, and returns when they have arrived. It gets no new
     /// ones until [`undrain`](Self::undrain) or its next start.
     ///
@@ -197,7 +208,7 @@ impl Instance {
     }
 
     #[cfg_attr(not(feature = "raft"), allow(unused_variables, reason = "only processes compare"))]
-    fn compare_policy(&self, placement: &str, summary: String) {
+    pub(super) fn compare_policy(&self, placement: &str, summary: String) {
         #[cfg(feature = "raft")]
         if let Some(comparison) = self.shared.comparison.get() {
             comparison.add_placement(placement, summary);
@@ -211,7 +222,7 @@ impl Instance {
         let backend = self.backend()?;
         options = options.succession(backend.succession()).inventory(self.inventory().clone());
         options = options.transport(self.transport()).propagator(profile.propagator.clone());
-        options = options.classifier(crate::error::classify);
+        options = options.classifier(crate::error::classify).cluster(self.cluster_key());
         if let Some(revision) = backend.restored_at() {
             options = options.restored_at(revision).epoch_offset(backend.epoch_offset());
         }

@@ -13,8 +13,14 @@ impl Instance {
     /// Reports differences until the task is dropped.
     pub(crate) fn compare_settings(&self, presence: Arc<Presence>, own: Settings) -> Task<()> {
         let restored_at = self.backend().ok().and_then(|it| it.restored_at()).unwrap_or_default();
-        let (comparison, task) =
-            Comparison::start(self.unguarded_store(), presence, own, restored_at, self.clock());
+        let (comparison, task) = Comparison::start(
+            self.unguarded_store(),
+            presence,
+            own,
+            self.machines().clone(),
+            restored_at,
+            self.clock(),
+        );
         self.shared.comparison.get_or_init(|| comparison);
         task
     }

@@ -6,10 +6,12 @@ use crate::{
     Client, Context, Fence, Key, Map, Next, ReconcileError, Result, Session, StateMachine,
     TableClient, Task, Term,
 };
-use quorate_coordination::retry::retry;
+use quorate_coordination::retry::{back_off, retry};
+use quorate_coordination::unstable::TaskFence;
 use quorate_store::SharedStore;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// # Replicated state
@@ -20,11 +22,12 @@ impl Instance {
     /// It was not added with [`InstanceBuilder::machine`](crate::InstanceBuilder::machine).
     pub fn machine<M: StateMachine>(&self) -> Result<Client<M>> {
         let shared = &self.shared;
-        Ok(shared.machines.client(
+        let client = shared.machines.client(
             self.unguarded_store(),
             shared.endpoints.clone(),
             &shared.settings.seams,
-        )?)
+        )?;
+        Ok(client.in_cluster(self.cluster_key()))
     }
 
     /// Calls `reconcile` for each row of a table, and again when the row changes, until the task is
@@ -32,6 +35,10 @@ impl Instance {
     ///
     /// Start it on every instance: it runs on the one that leads. [`TableClient::reconcile`] has
     /// further options.
+    ///
+    /// # Panics
+    /// The machine's schema does not [name the reconciler](crate::Schema::reconciler).
+    #[track_caller]
     pub fn reconcile<M, K, V, F, Fut>(&self, table: TableClient<M, K, V>, reconcile: F) -> Task<()>
     where
         M: StateMachine,
@@ -63,17 +70,25 @@ impl Instance {
     }
 
     /// Runs a future while this instance leads, again for every term, until the task is dropped.
-    /// When the term ends, the future is dropped; fence commands that may be under way with
-    /// [`leader_fence`](Self::leader_fence), and transactions with [`Txn::fenced`](quorate_store::Txn::fenced). After a panic it is started again.
+    /// When the term ends, the future is dropped. Its commands and writes carry the [fence of the term](Self::leader_fence).
+    /// Terms also rise across restores. After a panic the future is started again.
     pub fn while_leading<F, Fut>(&self, work: F) -> Task<()>
     where
         F: Fn(Term) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = ()> + Send,
     {
-        quorate_coordination::while_leading(self.unguarded_store(), work)
+        let (store, cluster) = (self.unguarded_store(), self.cluster_key());
+        let work = Arc::new(work);
+        quorate_coordination::while_leading(store.clone(), move |term| {
+            let (store, work) = (store.clone(), Arc::clone(&work));
+            async move {
+                let fence = TaskFence::new(Arc::new((cluster, claim_term(&store, term).await)));
+                fence.around(async move { work(term).await }).await;
+            }
+        })
     }
 
-    /// A fence for [`Client::fenced`], in a task of [`while_leading`](Self::while_leading). It ends when
+    /// The fence that a task of [`while_leading`](Self::while_leading) carries, for other tasks. It ends when
     /// a later leader takes its own fence or begins to reconcile, so no command of this term follows
     /// one of a later term.
     ///
@@ -108,7 +123,8 @@ impl Instance {
     /// if it could put or delete a key below `/quorate/`.
     #[must_use]
     pub fn store(&self) -> SharedStore {
-        ApplicationStore::around(self.unguarded_store())
+        let is_encrypted = self.shared.settings.encryption.is_some();
+        ApplicationStore::around(self.unguarded_store(), self.cluster_key(), is_encrypted)
     }
 
     /// The store as the runtime itself uses it.
@@ -116,5 +132,18 @@ impl Instance {
     #[must_use]
     pub fn unguarded_store(&self) -> SharedStore {
         self.shared.store.clone()
+    }
+}
+
+/// Tries until it succeeds. The caller is dropped when its term ends.
+async fn claim_term(store: &SharedStore, term: Term) -> Fence {
+    let mut failures = 0_u32;
+    loop {
+        match quorate_machine::unstable::claim_term(&**store, term).await {
+            Ok(fence) => return fence,
+            Err(error) => tracing::debug!(%error, "cannot take the fence of the term yet"),
+        }
+        failures = failures.saturating_add(1);
+        back_off(failures).await;
     }
 }

@@ -44,6 +44,10 @@ impl Instance {
         self.machines().operators(&self.unguarded_store(), &(self.shared.endpoints.clone() as _))
     }
 
+    pub(crate) fn comparison(&self) -> Option<&crate::comparison::Comparison> {
+        self.shared.comparison.get().map(Arc::as_ref)
+    }
+
     pub(crate) fn has_begun_stop(&self) -> bool {
         self.shared.stop_began.get().is_some()
     }

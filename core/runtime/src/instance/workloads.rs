@@ -24,6 +24,7 @@ impl Instance {
         policy: Policy<Workload>,
         supervisor: Option<Supervisor>,
     ) -> Result<()> {
+        self.compare_policy("of workloads", policy.summary());
         let (task, opening) = workloads::start(self.without_ownership(), policy, supervisor);
         self.with_running(|running| {
             running.tasks.push(task);

@@ -40,6 +40,7 @@ pub(super) fn problems(
     diagnosis.check_store();
     diagnosis.check_clocks();
     diagnosis.check_machines();
+    diagnosis.problems.extend(super::program::problems(survey));
     diagnosis.check_placements(troubles);
     diagnosis.check_workloads();
     diagnosis.problems.sort_by_key(|problem| problem.severity);

@@ -59,6 +59,18 @@ fn add_members(all: &mut Vec<InstanceStatus>, survey: &Survey) {
         return;
     };
     for member in &report.members {
+        // The servers of a `Cluster` have other addresses as members.
+        let has_successor = survey.wanted_voters > 0
+            && member.state == InstanceState::Silent
+            && all.iter().any(|it| {
+                it.name == member.name
+                    && it.address != member.address
+                    && it.absent_seconds.is_none()
+            });
+        if has_successor {
+            all.push(InstanceStatus { state: InstanceState::Lost, ..member.clone() });
+            continue;
+        }
         let instance = entry(all, &member.name, &member.address);
         instance.role = member.role;
         instance.lag = member.lag;

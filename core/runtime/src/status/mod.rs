@@ -27,6 +27,7 @@ mod metrics;
 #[cfg(feature = "raft")]
 mod monitor;
 #[cfg(feature = "raft")]
+mod program;
 mod report;
 #[cfg(feature = "raft")]
 mod survey;

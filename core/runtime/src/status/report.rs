@@ -8,7 +8,7 @@ use crate::{Instance, InstanceInfo};
 use quorate_embedded::RunningMember;
 use quorate_member::Member;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The label for the version of the application.
@@ -39,6 +39,10 @@ pub(super) struct Report {
     /// By machine, on the leader.
     pub(super) timers: BTreeMap<String, Timers>,
     pub(super) reconcilers: Vec<ReconcilerStatus>,
+    /// The reconcilers that it has started, as `machine/name`; `None` while it starts, and from release 0.5.
+    pub(super) started_reconcilers: Option<BTreeSet<String>>,
+    /// On the leader, the fields of rows that hold the cluster version back.
+    pub(super) dropped_fields: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -120,6 +124,9 @@ impl Report {
             self.is_current = !instance_overview.is_stale;
         }
         let machines = instance.machines();
+        self.started_reconcilers =
+            (self.phase == Phase::Running).then(|| machines.started_reconcilers());
+        self.dropped_fields = machines.dropped_fields();
         for (machine, ahead, error) in machines.timers() {
             self.timers
                 .insert(machine.to_owned(), Timers { ahead_seconds: ahead.as_secs(), error });

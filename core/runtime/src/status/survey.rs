@@ -32,6 +32,7 @@ pub(super) struct Survey {
     pub(super) obstacle: Option<String>,
     /// Why it has failed.
     pub(super) failure: Option<String>,
+    pub(super) findings: work::Findings,
 }
 
 /// Why there is no report.
@@ -56,7 +57,8 @@ pub(super) fn serve(
 }
 
 pub(super) async fn status(subject: &Subject) -> Status {
-    let (survey, mut work) = join(Survey::take(subject), work::Work::of(subject)).await;
+    let (mut survey, mut work) = join(Survey::take(subject), work::Work::of(subject)).await;
+    survey.findings = work.findings;
     let leader = survey.leader_report();
     for machine in &mut work.machines {
         machine.timer_error = leader.and_then(|it| it.timers.get(&machine.name)?.error.clone());

@@ -5,10 +5,12 @@ use super::report::brief;
 use super::survey::ANSWER_TIMEOUT;
 use super::{MachineStatus, PlacementStatus, WorkloadSummary};
 use crate::Instance;
+use crate::comparison::Comparison;
 use crate::operator::OWN_NAMES;
 use futures::future::join;
 use quorate_placement::overview::{ItemProblem, Overview};
 use quorate_seams::timeout;
+use std::collections::BTreeMap;
 
 #[derive(Default)]
 pub(super) struct Work {
@@ -16,6 +18,18 @@ pub(super) struct Work {
     pub(super) troubles: Vec<PlacementTrouble>,
     pub(super) workloads: Vec<WorkloadSummary>,
     pub(super) machines: Vec<MachineStatus>,
+    pub(super) findings: Findings,
+}
+
+/// What the diagnosis needs, and the status does not show otherwise.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    /// By machine, the bytes that its young idempotency keys take and may take.
+    pub(super) key_usage: Vec<(String, u64, u64)>,
+    /// Each reconciler that another instance has published, with the name of such an instance.
+    pub(super) reconcilers: BTreeMap<String, String>,
+    /// The policies that another instance has otherwise, each with the name of such an instance.
+    pub(super) policies: BTreeMap<String, String>,
 }
 
 /// The items of one placement that are not as they should be.
@@ -30,8 +44,15 @@ pub(super) struct PlacementTrouble {
 impl Work {
     pub(super) async fn of(subject: &Subject) -> Self {
         let Some(instance) = &subject.instance else { return Self::default() };
-        let (overviews, machines) = join(overviews(instance), machines(instance)).await;
-        let mut work = Self { machines, workloads: workloads(instance), ..Self::default() };
+        let (overviews, (machines, key_usage)) = join(overviews(instance), inspect(instance)).await;
+        let comparison = instance.comparison();
+        let findings = Findings {
+            key_usage,
+            reconcilers: comparison.map(Comparison::reconcilers).unwrap_or_default(),
+            policies: comparison.map(Comparison::differing_policies).unwrap_or_default(),
+        };
+        let mut work =
+            Self { machines, findings, workloads: workloads(instance), ..Self::default() };
         for overview in overviews {
             let Overview { name, is_stale, items, owned, unowned, moving, unplaced, failing } =
                 overview;
@@ -61,13 +82,25 @@ async fn overviews(instance: &Instance) -> Vec<Overview> {
 
 /// Only their names, if the store does not answer.
 pub(super) async fn machines(instance: &Instance) -> Vec<MachineStatus> {
+    inspect(instance).await.0
+}
+
+/// The same with [`Findings::key_usage`].
+async fn inspect(instance: &Instance) -> (Vec<MachineStatus>, Vec<(String, u64, u64)>) {
     let machines = instance.machines();
     let store = instance.unguarded_store();
     let inspected = timeout(&*instance.clock(), ANSWER_TIMEOUT, machines.inspect(&*store)).await;
     let Some(Ok(inspections)) = inspected else {
-        let names = machines.versions().into_keys();
-        return names.map(|name| MachineStatus { name, ..MachineStatus::default() }).collect();
+        let names = machines.names().into_iter().map(str::to_owned);
+        return (
+            names.map(|name| MachineStatus { name, ..MachineStatus::default() }).collect(),
+            Vec::new(),
+        );
     };
+    let key_usage = inspections
+        .iter()
+        .filter_map(|it| it.key_usage.map(|(used, budget)| (it.name.to_owned(), used, budget)));
+    let key_usage = key_usage.collect();
     let statuses = inspections.into_iter().map(|it| {
         let unfinished = it.unfinished.into_iter();
         MachineStatus {
@@ -79,13 +112,13 @@ pub(super) async fn machines(instance: &Instance) -> Vec<MachineStatus> {
             timer_error: None,
         }
     });
-    statuses.collect()
+    (statuses.collect(), key_usage)
 }
 
 #[cfg(feature = "workloads")]
 pub(super) fn workloads(instance: &Instance) -> Vec<WorkloadSummary> {
     let summary = |status: crate::workloads::WorkloadStatus| {
-        let mut healthy = std::collections::BTreeMap::new();
+        let mut healthy = BTreeMap::new();
         for allocation in status.allocations.into_iter().filter(|it| it.program.is_healthy) {
             *healthy.entry(allocation.instance).or_default() += 1;
         }

@@ -39,16 +39,8 @@ impl Workloads {
         if let Some(fault) = workload.fault(now).or_else(|| self.fault_here(workload)) {
             return Err(invalid(fault));
         }
-        let rows = self.last_known();
-        let stored = rows.workloads.get(workload.name()).filter(|record| !record.is_removing);
         let command = Command::Apply(Box::new(workload.clone())).into();
-        // A request id is a write.
-        let outcome = if stored.is_some_and(|record| record.workload() == workload) {
-            self.client.execute(command).await?
-        } else {
-            self.client.execute_once(self.client.request_id(), command).await?
-        };
-        outcome.map_err(invalid)?;
+        self.client.execute(command).await?.map_err(invalid)?;
         Ok(self.mirror.sync().await.map(drop)?)
     }
 
@@ -58,9 +50,7 @@ impl Workloads {
     /// The store does not answer.
     #[quorate_macros::boxed]
     pub async fn remove(&self, name: &str) -> Result<()> {
-        self.client
-            .execute_once(self.client.request_id(), Command::Remove(name.to_owned()).into())
-            .await??;
+        self.client.execute(Command::Remove(name.to_owned()).into()).await??;
         Ok(self.mirror.sync().await.map(drop)?)
     }
 
@@ -152,10 +142,10 @@ impl Workloads {
         let settings = &self.instance.shared.settings;
         if workload.program.has_secrets()
             && settings.data_dir.is_some()
-            && settings.encryption.is_none()
+            && settings.encryption.as_ref().is_none_or(|keys| !keys.seals())
         {
             return Some(
-                "its secrets and logins would be stored as plain text: set `encryption`".to_owned(),
+                "its secrets and logins would be stored as plain text: set `encryption`, with a key first".to_owned(),
             );
         }
         match serde_json::to_vec(workload) {
@@ -188,7 +178,7 @@ impl Workloads {
     pub(super) async fn send(&self, command: Command) -> bool {
         let outcome = self.client.execute(command.into()).await;
         match &outcome {
-            Err(error) if !error.is_transient() => {
+            Err(error) if !error.is_transient() && !is_election(error) => {
                 tracing::warn!(%error, "cannot write the state of workloads");
             }
             Err(error) => tracing::debug!(%error, "cannot write the state of workloads"),
@@ -203,4 +193,10 @@ impl fmt::Debug for Workloads {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Workloads").field(&self.instance.name()).finish()
     }
+}
+
+/// Whether an error that is not transient comes with an ordinary change of leader.
+fn is_election(error: &quorate_machine::Error) -> bool {
+    use quorate_machine::Error::{Fenced, Store};
+    matches!(error, Fenced { .. } | Store(quorate_store::Error::Indeterminate { .. }))
 }

@@ -12,15 +12,15 @@ use std::pin::Pin;
 use std::time::Duration;
 use tower_service::Service;
 
-struct Pair {
+pub(crate) struct Pair {
     owner: Instance,
-    relaying: OwnerService,
+    pub(crate) relaying: OwnerService,
     _kept: (Instance, OwnerService, Serving),
 }
 
 impl Pair {
     /// The owner takes requests only after `delay`.
-    async fn start(routes: Router, delay: Duration) -> Self {
+    pub(crate) async fn start(routes: Router, delay: Duration) -> Self {
         let owner = Instance::in_memory().start().await.unwrap();
         let relay = Instance::in_memory().beside(&owner).start().await.unwrap();
         let owned = owner.placement::<u8, ()>("items", Policy::new()).await.unwrap();

@@ -96,8 +96,9 @@ async fn fail(instance: Instance, cause: Cause) -> Result<(), TaskError> {
 fn assert_class(error: CallError, is_transient: bool, is_invalid_input: bool) {
     assert_eq!(error.kind(), CallErrorKind::Failed, "{error}");
     assert!(error.may_have_run(), "{error}");
+    assert_eq!(error.is_transient_if_idempotent(), is_transient, "{error}");
     let error = Error::from(error);
-    assert_eq!(error.is_transient(), is_transient, "{error}");
+    assert!(!error.is_transient(), "{error}");
     assert_eq!(error.is_invalid_input(), is_invalid_input, "{error}");
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// Its `Drop` does not recurse, so only encoding and cloning it do.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, quorate_runtime::Key, Serialize, Deserialize)]
 struct Folder {
     child: Option<Box<Folder>>,
 }

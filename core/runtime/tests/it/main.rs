@@ -6,7 +6,6 @@
 mod backup;
 #[cfg(feature = "raft")]
 mod calls;
-mod caseless;
 #[cfg(feature = "raft")]
 mod client;
 #[cfg(feature = "raft")]
@@ -27,7 +26,6 @@ mod idle_workers;
 mod input_limits;
 #[cfg(feature = "jobs")]
 mod jobs;
-mod key_order;
 #[cfg(feature = "raft")]
 mod keys;
 mod later_items;
@@ -62,6 +60,8 @@ mod resources;
 mod returns;
 #[cfg(feature = "raft")]
 mod rollouts;
+#[cfg(feature = "raft")]
+mod safe_defaults;
 #[cfg(feature = "raft")]
 mod settings;
 #[cfg(feature = "raft")]

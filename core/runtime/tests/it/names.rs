@@ -28,7 +28,7 @@ impl Machine {
 
     fn builder(&self, own: &str, seeds: &[&str]) -> InstanceBuilder {
         let builder = Instance::builder(self.dir.path().join(own)).secret(self.secret.clone());
-        builder.address(own).seeds(seeds.iter().copied())
+        builder.address(own).seeds(seeds.iter().copied()).may_found(true)
     }
 
     async fn start(&self, seeds: &[&str]) -> Vec<Instance> {

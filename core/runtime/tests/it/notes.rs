@@ -27,7 +27,7 @@ impl TableMachine for Notes {
     type Rejection = String;
 
     fn schema(schema: &mut Schema<Self>) {
-        schema.timer(EXPIRY, Command::Remove);
+        schema.timer(EXPIRY, Command::Remove).reconciler(NOTES);
     }
 
     fn apply(&self, state: &mut State<'_>, command: Command) -> Result<(), String> {
@@ -39,7 +39,7 @@ impl TableMachine for Notes {
                 state.table(NOTES).remove(&id);
             }
             Command::RemoveAfter(id, delay) => {
-                state.timer(EXPIRY).set(&id, state.now() + delay);
+                state.timer(EXPIRY).set_after(&id, delay);
             }
         }
         Ok(())
@@ -64,7 +64,7 @@ pub(crate) fn client(instance: &Instance) -> Client<Notes> {
 pub(crate) async fn write(instance: &Instance, id: u32, text: &str) {
     let notes = client(instance);
     let command = Command::Write(id, text.to_owned());
-    notes.execute_once(notes.request_id(), command).await.unwrap().unwrap();
+    notes.execute(command).await.unwrap().unwrap();
 }
 
 /// Does what `run_until_signal` does after SIGTERM.

@@ -53,7 +53,7 @@ impl StateMachine for Queue {
                 self.claims.fetch_add(1, Ordering::Relaxed);
                 let (id, job) = state.index(WAITING).iter().next().ok_or("empty")?;
                 jobs.insert(&id, &Job { running: true, ..job });
-                state.timer(TIMEOUT).set(&id, state.now() + Duration::from_hours(1));
+                state.timer(TIMEOUT).set_after(&id, Duration::from_hours(1));
                 return Ok(id);
             }
             Command::Finish(id) => {

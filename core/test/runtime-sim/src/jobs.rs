@@ -38,7 +38,7 @@ impl StateMachine for Queue {
     type Value = ();
 
     fn schema(schema: &mut Schema<Self>) {
-        schema.timer(DEADLINE, Command::Expire);
+        schema.timer(DEADLINE, Command::Expire).reconciler(JOBS);
     }
 
     fn apply(&self, state: &mut State<'_>, command: Command) -> Result<(), String> {
@@ -47,7 +47,7 @@ impl StateMachine for Queue {
             Command::Add { id, millis } if !jobs.contains_key(&id) => {
                 jobs.insert(&id, &Phase::Running);
                 if id >= FIRST_TIMED {
-                    state.timer(DEADLINE).set(&id, state.now() + Duration::from_millis(millis));
+                    state.timer(DEADLINE).set_after(&id, Duration::from_millis(millis));
                 }
             }
             Command::Expire(id) if jobs.get(&id) == Some(Phase::Running) => {
@@ -99,7 +99,7 @@ impl Application for Jobs {
 
     async fn request(&self, service: &JobsService, process: &Process) -> Result<()> {
         let add = Command::Add { id: process.random(IDS), millis: process.random(5000) };
-        Ok(service.queue.execute_once(service.queue.request_id(), add).await??)
+        Ok(service.queue.execute(add).await??)
     }
 
     async fn check(&self, service: &JobsService, _: &Process) -> Result<()> {

@@ -5,6 +5,7 @@
 mod counters;
 mod jobs;
 mod messages;
+mod payments;
 mod workloads;
 
 pub use workloads::Platform;
@@ -12,6 +13,7 @@ pub use workloads::Platform;
 use counters::{Counters, CountersService};
 use jobs::{Jobs, JobsService};
 use messages::{Messages, MessagesService};
+use payments::Payments;
 use quorate_runtime::{Instance, InstanceBuilder, Result};
 use quorate_simulation::{Application, Fault, Process, Simulation};
 use std::time::Duration;
@@ -39,17 +41,23 @@ struct All {
     messages: Messages,
     jobs: Jobs,
     counters: Counters,
+    payments: Payments,
     platform: Platform,
 }
 
 impl Application for All {
-    type Service =
-        (MessagesService, JobsService, CountersService, <Platform as Application>::Service);
+    type Service = (
+        MessagesService,
+        JobsService,
+        CountersService,
+        <Payments as Application>::Service,
+        <Platform as Application>::Service,
+    );
 
     fn configure(&self, builder: InstanceBuilder, process: &Process) -> InstanceBuilder {
         // With so short a history, watches that are cut off have to list again.
         let builder = builder.history(Duration::from_secs(8));
-        let builder = self.counters.configure(builder, process);
+        let builder = self.payments.configure(self.counters.configure(builder, process), process);
         let builder = self.jobs.configure(self.messages.configure(builder, process), process);
         self.platform.configure(builder, process)
     }
@@ -58,31 +66,34 @@ impl Application for All {
         let messages = self.messages.start(instance, process).await?;
         let jobs = self.jobs.start(instance, process).await?;
         let counters = self.counters.start(instance, process).await?;
-        Ok((messages, jobs, counters, self.platform.start(instance, process).await?))
+        let payments = self.payments.start(instance, process).await?;
+        Ok((messages, jobs, counters, payments, self.platform.start(instance, process).await?))
     }
 
     async fn request(
         &self,
-        (messages, jobs, counters, platform): &Self::Service,
+        (messages, jobs, counters, payments, platform): &Self::Service,
         process: &Process,
     ) -> Result<()> {
         // Fewer requests leave time for more seeds.
         process.sleep(Duration::from_millis(process.random(1000))).await;
-        match process.random(10) {
+        match process.random(12) {
             0 => self.jobs.request(jobs, process).await,
             1..4 => self.counters.request(counters, process).await,
             4 => self.platform.request(platform, process).await,
+            5..8 => self.payments.request(payments, process).await,
             _ => self.messages.request(messages, process).await,
         }
     }
 
     async fn check(
         &self,
-        (messages, jobs, counters, platform): &Self::Service,
+        (messages, jobs, counters, payments, platform): &Self::Service,
         process: &Process,
     ) -> Result<()> {
         self.platform.check(platform, process).await?;
         self.jobs.check(jobs, process).await?;
+        self.payments.check(payments, process).await?;
         self.counters.check(counters, process).await?;
         self.messages.check(messages, process).await
     }
@@ -90,6 +101,7 @@ impl Application for All {
     fn restored(&self) {
         self.messages.restored();
         self.counters.restored();
+        self.payments.restored();
     }
 }
 

@@ -17,9 +17,11 @@ const RUNTIME: Simulation<Counts> = Simulation {
     sum: Counts::add,
     mutants: &[
         mutant("deadline-without-a-leader", "an instance that is cut off extends its deadlines"),
+        mutant("forget-task-fence", "the commands of an owner do not carry its grant"),
         mutant("found-without-all", "seeds found a cluster without those that do not answer"),
         mutant("grant-outlives-lease", "an owner works on when its lease has ended"),
         mutant("ignore-fence", "a command is applied whatever its fence"),
+        mutant("ignore-sessions", "a repeated command is applied again"),
         mutant("no-failover", "the items of a lost instance get no new owner"),
         mutant("replace-before-the-deadline", "a lost workload is replaced while it may run"),
         mutant("restore-forgets-deadlines", "after a restore, a workload starts while it may run"),

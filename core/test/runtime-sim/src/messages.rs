@@ -4,8 +4,8 @@
 
 use quorate_runtime::seams::sync::Mutex;
 use quorate_runtime::{
-    Assignment, Client, Grant, Index, Instance, InstanceBuilder, Migration, Placement, Policy,
-    Result, Schema, Serving, State, StateMachine, Table, TaskError,
+    Assignment, Client, Index, Instance, InstanceBuilder, Migration, Placement, Policy, Result,
+    Schema, Serving, State, StateMachine, Table, TaskError,
 };
 use quorate_simulation::{Application, Process};
 use std::collections::BTreeMap;
@@ -155,7 +155,9 @@ impl<const RELEASE: u32> Service<RELEASE> {
         if let Some((grant, next)) = self.partitions.local::<AtomicU64>(&partition) {
             // The partition may move meanwhile.
             self.writer.work().await;
-            return self.writer.append(partition, &grant, &next).await;
+            // This is not the owner's task, so the grant has to be named.
+            let writer = Writer { store: store.fenced(&grant), ..self.writer.clone() };
+            return writer.append(partition, &next).await;
         }
         let last = acknowledged
             .lock()
@@ -186,15 +188,15 @@ impl<const RELEASE: u32> Writer<RELEASE> {
         if partition.is_multiple_of(2) {
             grant.revoked().await;
             self.work().await;
-            self.append(partition, &grant, &next).await?;
+            self.append(partition, &next).await?;
         }
         Ok(())
     }
 
-    async fn append(&self, partition: u64, grant: &Grant, next: &AtomicU64) -> Result<()> {
+    async fn append(&self, partition: u64, next: &AtomicU64) -> Result<()> {
         let key = (partition, next.fetch_add(1, Ordering::Relaxed));
         let text = self.process.random(u64::MAX);
-        let answer = self.store.fenced(grant).execute((key, text)).await?;
+        let answer = self.store.execute((key, text)).await?;
         answer.inspect_err(|rejection| self.process.fail(rejection))?;
         self.acknowledged.lock().insert(key, text);
         Ok(())

@@ -53,7 +53,7 @@ impl StateMachine for Workload {
         match command {
             Command::Write(text) => state.put("text", &format!("{:?} {text}", state.now())),
             Command::Compute => self.0.spend(COST),
-            Command::SetAlarm => state.timer(ALARM).set(&0, state.now() + ALARM_DELAY),
+            Command::SetAlarm => state.timer(ALARM).set_after(&0, ALARM_DELAY),
             Command::Ring => state.put("rings", &(rings + 1).to_string()),
             Command::CountRings => {}
         }

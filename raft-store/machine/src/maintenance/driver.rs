@@ -5,6 +5,7 @@ use super::monitor::Monitor;
 use super::{Forecast, Maintenance, Report};
 use crate::apply::Registered;
 use crate::pace::MachineTime;
+use crate::schema::check_indexes;
 use crate::time::Timestamp;
 use crate::versions::Versions;
 use crate::wire::Outcome;
@@ -29,10 +30,12 @@ const MIN_CLOCK_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_CLOCK_INTERVAL: Duration = Duration::from_secs(60);
 
 impl Machines {
-    /// Maintains all machines until it is dropped. It should run only on the leader.
+    /// Maintains all machines until it is dropped. It should run only on the leader. `decrypting` is the same
+    /// store with plain values.
     pub(crate) fn maintain(
         &self,
         store: &SharedStore,
+        decrypting: &SharedStore,
         proposer: &Arc<dyn Proposer>,
     ) -> BoxFuture<'static, ()> {
         let mut drivers = Vec::new();
@@ -43,6 +46,7 @@ impl Machines {
                     machine: Arc::clone(machine),
                     command,
                     store: Arc::clone(store),
+                    decrypting: Arc::clone(decrypting),
                     proposer: Arc::clone(proposer),
                     clock: self.clock(),
                     monitor: (command == Maintenance::Timers).then(monitor),
@@ -60,6 +64,7 @@ struct Driver {
     machine: Arc<Registered>,
     command: Maintenance,
     store: SharedStore,
+    decrypting: SharedStore,
     proposer: Arc<dyn Proposer>,
     clock: SharedClock,
     /// The driver of the timers also looks after the machine's time.
@@ -85,6 +90,7 @@ impl Driver {
             return Ok(());
         }
         self.activation().await?;
+        self.check_indexes().await?;
         loop {
             let (revision, report) = self.step(self.command).await?;
             if let Some(first) = report.failures.first() {
@@ -102,9 +108,16 @@ impl Driver {
                 }
             }
             if report.next != Some(Timestamp::EPOCH) {
+                if self.command == Maintenance::Schema && self.check_indexes().await? {
+                    continue;
+                }
                 self.wait(revision, report.next, forecast).await?;
             }
         }
+    }
+
+    async fn check_indexes(&self) -> Result<bool, Error> {
+        check_indexes(&*self.decrypting, Some(&*self.proposer), &self.machine).await
     }
 
     async fn step(&self, command: Maintenance) -> Result<(Revision, Report), Error> {
@@ -120,9 +133,12 @@ impl Driver {
             }
             return Ok(true);
         }
-        // Another release may have left indexes to drop.
+        // Another release may have left indexes or tombstones to drop.
         let catalog = RangeRequest::key(keys.catalog.clone()).count_only();
-        Ok(!schema.is_empty() || self.store.range(catalog).await?.count > 0)
+        let tombstones = RangeRequest::prefix(keys.tombstones.clone()).keys_only().limit(1);
+        Ok(!schema.is_empty()
+            || self.store.range(catalog).await?.count > 0
+            || !self.store.page(tombstones).await?.kvs.is_empty())
     }
 
     /// Waits until a command has read the time.
@@ -255,7 +271,7 @@ mod tests {
 
         fn apply(&self, state: &mut State<'_>, hours: Option<u32>) -> Result<(), ()> {
             if let Some(hours) = hours {
-                state.timer(ALARM).set(&hours, state.now() + hours * HOUR);
+                state.timer(ALARM).set_after(&hours, hours * HOUR);
             }
             Ok(())
         }
@@ -292,7 +308,7 @@ mod tests {
         let steps = Arc::default();
         let counting: Arc<dyn Proposer> =
             Arc::new(Counting { proposer, steps: Arc::clone(&steps) });
-        let _drivers = spawn(machines.maintain(&store, &counting));
+        let _drivers = spawn(machines.maintain(&store, &store, &counting));
         // There is one thread and no I/O, so all other tasks come to rest while this one yields.
         let steps_in_an_hour = async || {
             clock.advance(HOUR);

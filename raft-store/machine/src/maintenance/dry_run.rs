@@ -5,8 +5,8 @@
 use super::{Maintenance, Report};
 use crate::apply::{Registered, Unsupported};
 use crate::memory::{Replica, entry};
-use crate::schema::{Catalog, check_keys};
-use crate::source::{Source, Writes};
+use crate::schema::{Catalog, check_indexes, check_keys};
+use crate::source::Source;
 use crate::span::{Direction, prefixed};
 use crate::versions::Versions;
 use crate::{Client, Error, StateMachine};
@@ -53,7 +53,8 @@ async fn check_release(store: &dyn Store, machine: &Registered) -> Result<(), Er
     if active > machine.version {
         return Err(unsupported(machine, active));
     }
-    check_keys(store, machine).await
+    check_keys(store, machine).await?;
+    check_indexes(store, None, machine).await.map(drop)
 }
 
 async fn run_on_copy(
@@ -87,8 +88,8 @@ async fn copy(store: &dyn Store, machine: &Registered) -> Result<Replica, StoreE
         let request = Direction::Ascending.request(&span).limit(PAGE_KEYS);
         found = store.page(request.at(revision).serializable()).await?;
     }
-    let active = (machine.keys.active.clone().into(), Some(machine.version.to_string().into()));
-    copy.write(Writes::from([active]), revision);
+    copy.activate(machine, machine.version);
+    copy.revision = revision;
     Ok(copy)
 }
 

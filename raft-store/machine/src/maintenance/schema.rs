@@ -1,11 +1,11 @@
-//! Advances a migration, or builds or drops a part of an index.
+//! Advances a migration, builds or drops a part of an index, or deletes tombstones that no reconciler needs.
 
 use super::Report;
 use super::step::{Attempt, Step, reason};
 use crate::draft::Draft;
 use crate::growth::{EXHAUSTED, Room};
 use crate::schema::{Access, Catalog, DeclaredIndex, DeclaredMigration, Obstacle, Phase, Progress};
-use crate::span::prefixed;
+use crate::span::{Direction, prefixed};
 use crate::tables::StoredRow;
 use crate::time::Timestamp;
 use crate::wire::{Kind, Outcome};
@@ -40,7 +40,11 @@ pub(super) fn advance(draft: &Draft<'_>) -> Report {
     let (stuck, running): (Vec<_>, Vec<_>) =
         tasks(draft, &catalog).partition(|(_, progress)| progress.obstacle.is_some());
     let advances = |(task, progress): &(Task<'_>, &Progress)| task.advance(draft, progress);
-    if running.iter().any(advances) || drop_entries(draft, &catalog) || stuck.iter().any(advances) {
+    if running.iter().any(advances)
+        || drop_entries(draft, &catalog)
+        || drop_tombstones(draft)
+        || stuck.iter().any(advances)
+    {
         return Report { next: Some(Timestamp::EPOCH), ..Report::default() };
     }
     let obstacles = stuck.iter().filter_map(|(_, progress)| progress.obstacle.as_ref());
@@ -80,6 +84,26 @@ fn drop_entries(draft: &Draft<'_>, catalog: &Catalog) -> bool {
     }
     draft.update_catalog(|catalog| drop(catalog.indexes.remove(path)));
     true
+}
+
+/// Deletes some tombstones of reconcilers that the schema does not name. Returns whether there were any.
+fn drop_tombstones(draft: &Draft<'_>) -> bool {
+    let mut rest = prefixed(draft.machine.keys.tombstones.clone());
+    let mut step = Step::new(draft);
+    let mut has_deleted = false;
+    while let Some((key, _)) = draft.overlay.range(rest.clone()).next() {
+        let mut declared = draft.machine.schema.reconcilers.iter();
+        if let Some(reconciler) = declared.find(|it| key.starts_with(&it.prefix)) {
+            rest.start = prefixed(reconciler.prefix.clone()).end;
+        } else if step.admit(key.len()) {
+            Direction::Ascending.skip_key(&mut rest, &key);
+            draft.overlay.write(key, None);
+            has_deleted = true;
+        } else {
+            break;
+        }
+    }
+    has_deleted
 }
 
 impl Task<'_> {

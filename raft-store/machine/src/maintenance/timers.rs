@@ -66,7 +66,7 @@ fn earliest<'a>(draft: &Draft<'a>) -> Option<(&'a DeclaredTimer, Due)> {
 fn postpone(step: &Step<'_>, timer: &DeclaredTimer, due: &Due, failure: &Outcome) -> String {
     let delay = FIRST_DELAY.saturating_mul(2_u32.saturating_pow(due.failures)).min(MAX_DELAY);
     let deadline = step.draft.time() + delay;
-    timer.set(step.draft, &due.key, deadline, due.failures.saturating_add(1));
+    timer.set(step.draft, &due.key, deadline, step.draft.origin(), due.failures.saturating_add(1));
     format!(
         "the timer {:?} has failed for the key {}, and fires again in {delay:?}: {}",
         timer.name,

@@ -1,6 +1,5 @@
 //! The rows of one table at one revision, sorted by an index.
 
-use super::sorted_entries::SortedEntries;
 use super::view::View;
 use super::{Change, Snapshot, Tables};
 use crate::span::{Span, join};
@@ -9,7 +8,6 @@ use crate::wire::Outcome;
 use crate::{AsKey, Error, Index, Prefix};
 use bytes::Bytes;
 use quorate_codec::Key;
-use quorate_codec::key::Order;
 use quorate_coordination::Changes;
 use quorate_metrics::guard::Call;
 use quorate_store::KeyRange;
@@ -17,7 +15,6 @@ use rpds::RedBlackTreeMapSync;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;
-use std::ops::Bound::Included;
 use std::ops::RangeBounds;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,8 +30,6 @@ pub struct IndexSnapshot<K, V, I> {
     keyspace: Keyspace,
     /// By the encoded index key, followed by the encoded key of the row.
     entries: RedBlackTreeMapSync<Bytes, (K, Arc<V>)>,
-    /// The same entries, if their bytes do not sort as their keys do. The `Arc` lets a snapshot be cloned whatever `I` is.
-    sorted: Option<Arc<SortedEntries<K, V, I>>>,
     /// The rows whose index keys cannot be computed. They have no entries.
     failures: RedBlackTreeMapSync<K, Arc<Error>>,
 }
@@ -42,12 +37,6 @@ pub struct IndexSnapshot<K, V, I> {
 impl<K: Key, V, I: Key> IndexSnapshot<K, V, I> {
     /// The first row with an index key; in a unique index, the only one.
     pub fn get<Q: AsKey<I> + ?Sized>(&self, key: &Q) -> Option<(&K, &V)> {
-        // As in the table, a unique index prefers a key that is stored as it is given.
-        if self.index.is_unique
-            && let Some(row) = self.rows(self.keyspace.equal(key)).next()
-        {
-            return Some(row);
-        }
         self.get_all(key).next()
     }
 
@@ -56,9 +45,7 @@ impl<K: Key, V, I: Key> IndexSnapshot<K, V, I> {
         &'a self,
         key: &Q,
     ) -> impl DoubleEndedIterator<Item = (&'a K, &'a V)> + use<'a, K, V, I, Q> {
-        let bound = || Included(key.to_owned());
-        let sorted = self.sorted.as_ref().map(|sorted| sorted.range(bound(), bound()));
-        self.sorted_or(sorted, self.keyspace.equal(key))
+        self.rows(self.keyspace.equal(key))
     }
 
     /// All rows, in the order of their index keys.
@@ -73,10 +60,7 @@ impl<K: Key, V, I: Key> IndexSnapshot<K, V, I> {
 
     /// The rows with index keys in a range.
     pub fn range(&self, range: impl RangeBounds<I>) -> impl DoubleEndedIterator<Item = (&K, &V)> {
-        let sorted = self.sorted.as_ref();
-        let sorted =
-            sorted.map(|it| it.range(range.start_bound().cloned(), range.end_bound().cloned()));
-        self.sorted_or(sorted, self.keyspace.range(&range))
+        self.rows(self.keyspace.range(&range))
     }
 
     /// The rows whose index keys begin with a [`Prefix`].
@@ -84,11 +68,7 @@ impl<K: Key, V, I: Key> IndexSnapshot<K, V, I> {
         &'a self,
         prefix: &P,
     ) -> impl DoubleEndedIterator<Item = (&'a K, &'a V)> + use<'a, K, V, I, P, FIELDS> {
-        let span = self.keyspace.beginning_with(prefix);
-        let sorted = self.sorted.as_ref().zip(span.as_ref().ok());
-        let sorted = sorted
-            .map(|(it, span)| it.beginning_with(self.keyspace.relative(&span.start).to_vec()));
-        self.sorted_or(sorted, span)
+        self.rows(self.keyspace.beginning_with(prefix))
     }
 
     /// The whole table at the same revision.
@@ -104,49 +84,18 @@ impl<K: Key, V, I: Key> IndexSnapshot<K, V, I> {
         entries.into_iter().flatten().map(|(_, (key, row))| (key, &**row))
     }
 
-    /// The sorted rows if there are such, or else those of the span.
-    fn sorted_or<'a>(
-        &'a self,
-        sorted: Option<impl DoubleEndedIterator<Item = (&'a K, &'a V)>>,
-        span: Result<Span, Outcome>,
-    ) -> impl DoubleEndedIterator<Item = (&'a K, &'a V)> {
-        let span = if sorted.is_some() { Ok(Span::default()) } else { span };
-        self.rows(span).chain(sorted.into_iter().flatten())
-    }
-
-    /// What is known of a type can change with each key that is seen.
-    fn choose_order(&mut self) {
-        if Order::of::<I>() == Order::Sorted && Order::of::<K>() == Order::Sorted {
-            self.sorted = None;
-        } else if self.sorted.is_none() {
-            let mut sorted = SortedEntries::new();
-            for (key, row) in self.table.shared_rows() {
-                for (_, index_key) in self.entry_keys(key, row).unwrap_or_default() {
-                    sorted.insert(index_key, key, row);
-                }
-            }
-            self.sorted = Some(Arc::new(sorted));
-        }
-    }
-
     fn update(&mut self, Change { key, old, new }: &Change<K, V>) {
         let had_failed = self.failures.remove_mut(key);
         if !had_failed && let Some(old) = old {
-            for (entry, index_key) in self.entry_keys(key, old).unwrap_or_default() {
+            for entry in self.entry_keys(key, old).unwrap_or_default() {
                 self.entries.remove_mut(&entry);
-                if let Some(sorted) = &mut self.sorted {
-                    Arc::make_mut(sorted).remove(index_key, key);
-                }
             }
         }
         let Some(new) = new else { return };
         match self.entry_keys(key, new) {
             Ok(entries) => {
-                for (entry, index_key) in entries {
+                for entry in entries {
                     self.entries.insert_mut(entry, (key.clone(), Arc::clone(new)));
-                    if let Some(sorted) = &mut self.sorted {
-                        Arc::make_mut(sorted).insert(index_key, key, new);
-                    }
                 }
             }
             Err(reason) => {
@@ -157,14 +106,10 @@ impl<K: Key, V, I: Key> IndexSnapshot<K, V, I> {
         }
     }
 
-    fn entry_keys(&self, key: &K, row: &V) -> Result<Vec<(Bytes, I)>, String> {
-        let compute = || -> Result<Vec<(Bytes, I)>, Outcome> {
+    fn entry_keys(&self, key: &K, row: &V) -> Result<Vec<Bytes>, String> {
+        let compute = || -> Result<Vec<Bytes>, Outcome> {
             let key = self.keyspace.encode(key)?;
-            let entry = |index_key: I| {
-                let encoded = self.keyspace.encode(&index_key)?;
-                Order::observe_read(&index_key, self.keyspace.relative(&encoded));
-                Ok((join(&encoded, &key), index_key))
-            };
+            let entry = |index_key: I| Ok(join(&self.keyspace.encode(&index_key)?, &key));
             self.index.keys(row).into_iter().map(entry).collect()
         };
         let guard = Call::new("state machine", self.machine, "index").stuck_after(Duration::MAX);
@@ -187,7 +132,6 @@ where
             table: Snapshot::empty(machine, self.table),
             keyspace: Keyspace::typed(Bytes::from_static(b"/")),
             entries: RedBlackTreeMapSync::new_sync(),
-            sorted: None,
             failures: RedBlackTreeMapSync::new_sync(),
         }
     }
@@ -205,7 +149,6 @@ impl<K: Key, V: Send + Sync + 'static, I: Key> View for IndexSnapshot<K, V, I> {
         for change in &changes {
             self.update(change);
         }
-        self.choose_order();
         changes
     }
 
@@ -224,7 +167,6 @@ impl<K: Key, V, I> Clone for IndexSnapshot<K, V, I> {
             table: self.table.clone(),
             keyspace: self.keyspace.clone(),
             entries: self.entries.clone(),
-            sorted: self.sorted.clone(),
             failures: self.failures.clone(),
             ..*self
         }

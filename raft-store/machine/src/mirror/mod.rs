@@ -8,7 +8,6 @@ mod index;
 mod migrations;
 mod pauses;
 mod snapshot;
-mod sorted_entries;
 mod stale;
 mod tables;
 mod updates;

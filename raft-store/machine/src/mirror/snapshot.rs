@@ -1,7 +1,5 @@
 //! The rows of one table at one revision.
 
-mod duplicates;
-
 use super::view::View;
 use crate::keys::Keys;
 use crate::schema::Keyed;
@@ -11,7 +9,6 @@ use crate::wire::Outcome;
 use crate::{Error, Table};
 use bytes::Bytes;
 use quorate_codec::Key;
-use quorate_codec::key::Order;
 use quorate_coordination::Changes;
 use quorate_metrics::guard::Call;
 use quorate_store::{EventKind, KeyRange, KeyValue};
@@ -31,8 +28,6 @@ use std::time::Duration;
 pub struct Snapshot<K, V> {
     layout: Arc<Layout<K, V>>,
     rows: RedBlackTreeMapSync<K, Arc<V>>,
-    /// The rows whose keys are equal to one in `rows`, but are stored with greater bytes. Release 0.4.0 wrote such rows.
-    duplicates: RedBlackTreeMapSync<K, Vec<(K, Arc<V>)>>,
     /// By key in the store. In `rows`, these keep the last value that could be decoded.
     undecodable: RedBlackTreeMapSync<Bytes, Arc<Error>>,
     /// How the stored keys differ from `K`. No row is decoded then.
@@ -88,7 +83,7 @@ impl<K: Key, V> Snapshot<K, V> {
 
     /// [`Self::all`], by the name that Rust's collections have for it.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &V)> {
-        self.shared_rows().map(|(key, row)| (key, &**row))
+        self.rows.iter().map(|(key, row)| (key, &**row))
     }
 
     /// The rows in a range of keys, in their order. A range that ends before it starts is empty.
@@ -99,14 +94,13 @@ impl<K: Key, V> Snapshot<K, V> {
             _ => true,
         };
         let rows = is_valid.then(|| self.rows.range(range));
-        let rows = rows.into_iter().flatten().flat_map(|first| self.with_duplicates(first));
-        rows.map(|(key, row)| (key, &**row))
+        rows.into_iter().flatten().map(|(key, row)| (key, &**row))
     }
 
     /// The number of rows.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.rows.size() + self.duplicates.values().map(Vec::len).sum::<usize>()
+        self.rows.size()
     }
 
     /// Whether there is no row.
@@ -136,7 +130,6 @@ impl<K: Key, V> Snapshot<K, V> {
         Self {
             layout: Arc::new(layout),
             rows: RedBlackTreeMapSync::new_sync(),
-            duplicates: RedBlackTreeMapSync::new_sync(),
             undecodable: RedBlackTreeMapSync::new_sync(),
             mismatch: None,
             revision: Revision::NONE,
@@ -166,9 +159,6 @@ impl<K: Key, V> Snapshot<K, V> {
             }
         };
         let old = self.rows.get(&key).cloned();
-        if old.is_some() && Order::of::<K>() == Order::Ambiguous {
-            return self.write_among_equals(key, new);
-        }
         if let Some(row) = &new {
             self.rows.insert_mut(key.clone(), Arc::clone(row));
         } else if !self.rows.remove_mut(&key) {
@@ -199,13 +189,13 @@ impl<K: Key, V: Send + Sync + 'static> View for Snapshot<K, V> {
 
     fn changes_since(&self, earlier: &Self) -> Self::Changes {
         let mut changes = Vec::new();
-        for (key, old) in earlier.shared_rows() {
-            if self.exact_row(key).is_none() {
+        for (key, old) in &earlier.rows {
+            if !self.rows.contains_key(key) {
                 changes.push(Change { key: key.clone(), old: Some(Arc::clone(old)), new: None });
             }
         }
-        for (key, new) in self.shared_rows() {
-            let old = earlier.exact_row(key);
+        for (key, new) in &self.rows {
+            let old = earlier.rows.get(key);
             if old.is_none_or(|old| !Arc::ptr_eq(old, new)) {
                 changes.push(Change {
                     key: key.clone(),
@@ -227,7 +217,6 @@ impl<K: Key, V> Clone for Snapshot<K, V> {
         Self {
             layout: Arc::clone(&self.layout),
             rows: self.rows.clone(),
-            duplicates: self.duplicates.clone(),
             undecodable: self.undecodable.clone(),
             mismatch: self.mismatch.clone(),
             revision: self.revision,

@@ -1,7 +1,8 @@
 //! The type [`IndexClient`].
 
 use super::reader::Reader;
-use crate::tables::{Finder, Keyspace, Lookup, is_ambiguous};
+use crate::span::Span;
+use crate::tables::Keyspace;
 use crate::wire::Outcome;
 use crate::{AsKey, Client, Error, Index, Prefix, Query, StateMachine};
 use quorate_codec::Key;
@@ -31,19 +32,12 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static, I: Key> IndexClient<K, V
     /// # Errors
     /// See [`Query`].
     pub async fn get(&self, key: &(impl AsKey<I> + ?Sized)) -> Result<Option<(K, V)>, Error> {
-        // A key that is stored as it is given needs no scan.
-        if self.index.is_unique && is_ambiguous(key) {
-            let exact = self.query(self.reader.keyspace.equal(key).map(Lookup::from));
-            if let Some(row) = exact.first().await? {
-                return Ok(Some(row));
-            }
-        }
         self.get_all(key).first().await
     }
 
     /// All rows with an index key.
     pub fn get_all(&self, key: &(impl AsKey<I> + ?Sized)) -> Query<K, V> {
-        self.query(self.finder().equal(key))
+        self.query(self.reader.keyspace.equal(key))
     }
 
     /// All rows, in the order of their index keys.
@@ -53,7 +47,7 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static, I: Key> IndexClient<K, V
 
     /// The rows with index keys in a range.
     pub fn range(&self, range: impl RangeBounds<I>) -> Query<K, V> {
-        self.query(self.finder().range(&range))
+        self.query(self.reader.keyspace.range(&range))
     }
 
     /// The rows whose index keys begin with a [`Prefix`].
@@ -61,15 +55,11 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static, I: Key> IndexClient<K, V
         &self,
         prefix: &(impl Prefix<I, FIELDS> + ?Sized),
     ) -> Query<K, V> {
-        self.query(self.finder().beginning_with(prefix))
+        self.query(self.reader.keyspace.beginning_with(prefix))
     }
 
-    fn finder(&self) -> Finder<'_, I> {
-        self.reader.keyspace.entries::<I, K>(self.index.is_unique)
-    }
-
-    fn query(&self, lookup: Result<Lookup, Outcome>) -> Query<K, V> {
-        Query::new(self.reader.clone(), self.index.table, lookup)
+    fn query(&self, span: Result<Span, Outcome>) -> Query<K, V> {
+        Query::new(self.reader.clone(), self.index.table, span)
     }
 }
 

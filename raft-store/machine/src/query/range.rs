@@ -1,8 +1,7 @@
 //! The type [`Query`].
 
 use super::reader::{Reader, Selection};
-use crate::span::Direction;
-use crate::tables::{Lookup, Sorter};
+use crate::span::{Direction, Span};
 use crate::wire::Outcome;
 use crate::{Cursor, Error, Page, Table};
 use bytes::Bytes;
@@ -21,7 +20,7 @@ use std::fmt;
 pub struct Query<K, V> {
     reader: Reader,
     table: Table<K, V>,
-    lookup: Result<Lookup, Outcome>,
+    span: Result<Span, Outcome>,
     direction: Direction,
     after: Option<Cursor>,
     limit: usize,
@@ -64,13 +63,6 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
     /// See [`Query`].
     pub async fn wait_for_first(self) -> Result<(K, V), Error> {
         let selection = Selection { limit: 1, ..self.selection()? };
-        while let Some(sorter) = self.sorter() {
-            let sorted = self.reader.sorted(sorter, &selection, self.cursor()?.as_ref()).await?;
-            if let Some(row) = self.decode(sorted.page.clone()).await?.rows.pop() {
-                return Ok(row);
-            }
-            self.reader.wait_for_change(&selection.span, &sorted).await?;
-        }
         loop {
             if let Some(row) = self.page(&selection).await?.rows.pop() {
                 return Ok(row);
@@ -84,22 +76,16 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
     /// # Errors
     /// See [`Query`].
     pub async fn count(self) -> Result<u64, Error> {
-        let selection = self.selection()?;
-        let count = if let Some(sorter) = self.sorter() {
-            let selection = Selection { limit: 0, ..selection };
-            self.reader.sorted(sorter, &selection, self.cursor()?.as_ref()).await?.count
-        } else {
-            self.reader.count(&selection.span).await?
-        };
+        let count = self.reader.count(&self.selection()?.span).await?;
         self.reader.check_keys().await?;
         Ok(count)
     }
 
-    pub(super) fn new(reader: Reader, table: Table<K, V>, lookup: Result<Lookup, Outcome>) -> Self {
+    pub(super) fn new(reader: Reader, table: Table<K, V>, span: Result<Span, Outcome>) -> Self {
         Self {
             reader: reader.checking(table),
             table,
-            lookup,
+            span,
             direction: Direction::Ascending,
             after: None,
             limit: usize::MAX,
@@ -107,17 +93,7 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
     }
 
     async fn page(&self, selection: &Selection) -> Result<Page<K, V>, Error> {
-        let page = match self.sorter() {
-            // `Reader::page` refuses a limit of 0.
-            Some(sorter) if selection.limit > 0 => {
-                self.reader.sorted(sorter, selection, self.cursor()?.as_ref()).await?.page
-            }
-            _ => self.reader.page(selection).await?,
-        };
-        self.decode(page).await
-    }
-
-    async fn decode(&self, Page { rows, next }: Page<Bytes, Bytes>) -> Result<Page<K, V>, Error> {
+        let Page { rows, next } = self.reader.page(selection).await?;
         self.reader.check_keys().await?;
         let keyspace = self.table.keyspace(&self.reader.machine.keys);
         let rows = rows.iter().map(|(key, row)| self.table.decode_row(&keyspace, key, row));
@@ -125,10 +101,8 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
     }
 
     fn selection(&self) -> Result<Selection, Error> {
-        let mut span = self.reader.check(self.lookup.clone())?.span;
-        if let Some(cursor) = self.cursor()?
-            && self.sorter().is_none()
-        {
+        let mut span = self.reader.check(self.span.clone())?;
+        if let Some(cursor) = self.cursor()? {
             self.direction.skip_key(&mut span, &cursor);
         }
         Ok(Selection { span, direction: self.direction, limit: self.limit })
@@ -136,10 +110,6 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Query<K, V> {
 
     fn cursor(&self) -> Result<Option<Bytes>, Error> {
         self.after.as_ref().map(|cursor| cursor.key(&self.reader.keyspace)).transpose()
-    }
-
-    fn sorter(&self) -> Option<&dyn Sorter> {
-        self.lookup.as_ref().ok()?.sorter.as_deref()
     }
 }
 

@@ -3,15 +3,13 @@
 //! Invariant: the catalog, the entries of an index and their rows are read at one revision, so no
 //! answer comes from an incomplete index or shows half of a command.
 
-mod sorted;
-
 use crate::apply::Registered;
 use crate::readiness::{Retry, SchemaStatus};
-use crate::schema::DeclaredIndex;
+use crate::schema::{DeclaredIndex, check_index};
 use crate::span::{Direction, Span};
 use crate::tables::{IndexId, Keyspace, TableKeys};
 use crate::wire::{Kind, Outcome};
-use crate::{Client, Cursor, Error, Page, StateMachine, Table, outdated};
+use crate::{Client, Cursor, Error, Page, Proposer, StateMachine, Table, outdated};
 use bytes::Bytes;
 use futures::StreamExt;
 use quorate_codec::Key;
@@ -37,6 +35,7 @@ pub(super) struct Reader {
     /// The keys whose shape is checked; the map has none.
     table_keys: Option<Arc<TableKeys>>,
     store: SharedStore,
+    proposer: Arc<dyn Proposer>,
     consistency: Consistency,
     under_lease: bool,
     clock: SharedClock,
@@ -62,6 +61,7 @@ impl Reader {
             index,
             table_keys: None,
             store: Arc::clone(client.store()),
+            proposer: Arc::clone(client.proposer()),
             consistency: client.consistency(),
             under_lease: client.under_lease,
             clock: Arc::clone(client.clock()),
@@ -197,10 +197,14 @@ impl Reader {
         let SchemaStatus { catalog, version, .. } = status;
         let verdict = catalog.check_blocking_migrations(&self.machine.schema, *version);
         let Some(index) = self.declared_index()? else { return Ok(verdict) };
-        if let Err(failure) = verdict.and_then(|()| catalog.check_index(index, *version)) {
-            return Ok(Err(failure));
+        if catalog.is_unchecked(index) {
+            let proposer =
+                Some(&*self.proposer).filter(|_| self.consistency == Consistency::Linearizable);
+            // Boxed, so that the future of most queries stays small.
+            Box::pin(check_index(&*self.store, proposer, &self.machine, index, self.consistency))
+                .await?;
         }
-        Ok(status.check_entries(&self.machine, index, &*self.store, &*self.clock).await?)
+        Ok(verdict.and_then(|()| catalog.check_index(index, *version)))
     }
 
     /// Waits for a revision at which the query may be answered; `None` if it may be at all of them.

@@ -1,7 +1,8 @@
 //! The type [`TableClient`].
 
 use super::reader::Reader;
-use crate::tables::{Finder, Lookup, is_ambiguous};
+use crate::span::Span;
+use crate::tables::Keyspace;
 use crate::wire::Outcome;
 use crate::{AsKey, Client, Error, Prefix, Query, StateMachine, Table};
 use bytes::Bytes;
@@ -35,10 +36,6 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
         let encoded = reader.check(reader.keyspace.encode(key))?;
         let row = reader.get(&encoded).await?;
         reader.check_keys().await?;
-        if row.is_none() && is_ambiguous(key) {
-            let equal = self.query(|rows| rows.equal(key));
-            return Ok(equal.first().await?.map(|(_, row)| row));
-        }
         let row = row.map(|row| self.table.decode(&row)).transpose();
         reader.check(row.map_err(|error| self.table.invalid(&reader.keyspace, &encoded, &error)))
     }
@@ -69,10 +66,10 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
         (!self.table.name().is_empty()).then(|| self.reader().keyspace.prefix)
     }
 
-    fn query(&self, find: impl FnOnce(Finder<'_, K>) -> Result<Lookup, Outcome>) -> Query<K, V> {
+    fn query(&self, find: impl FnOnce(&Keyspace) -> Result<Span, Outcome>) -> Query<K, V> {
         let reader = self.reader();
-        let lookup = find(reader.keyspace.rows());
-        Query::new(reader, self.table, lookup)
+        let span = find(&reader.keyspace);
+        Query::new(reader, self.table, span)
     }
 
     fn reader(&self) -> Reader {

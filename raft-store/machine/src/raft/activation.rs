@@ -1,9 +1,11 @@
 //! The leader activates the versions that all members and live instances support and nobody holds, and forgets removed members.
 
+use super::dropped_fields::DroppedFields;
 use crate::announcement::instance_name;
 use crate::hold::held_machine;
 use crate::keys::{ACTIVE, INSTANCES};
 use crate::versions::Versions;
+use crate::{Machines, cluster_version};
 use futures::StreamExt;
 use quorate_member::{ClusterMember, MemberStore, Role};
 use quorate_seams::{Clock, SharedClock};
@@ -25,29 +27,55 @@ pub(super) fn text(id: MemberId) -> String {
     format!("{:x}", id.0)
 }
 
-/// Runs for one term.
-pub(super) async fn run(member: MemberStore, clock: SharedClock, term: Term) {
-    loop {
-        if let Err(error) = step(&member, &*clock, term).await {
-            tracing::debug!(%error, "cannot update the versions of state machines");
-            clock.sleep(RETRY_INTERVAL).await;
+/// What the leader needs in order to activate versions.
+#[derive(Clone)]
+pub(super) struct Activation {
+    pub(super) machines: Machines,
+    pub(super) member: MemberStore,
+    pub(super) clock: SharedClock,
+}
+
+impl Activation {
+    /// Runs for one term.
+    pub(super) async fn run(self, term: Term) {
+        let mut gate = DroppedFields::new(&self);
+        loop {
+            if let Err(error) = step(&self.member, &*self.clock, &mut gate, term).await {
+                tracing::debug!(%error, "cannot update the versions of state machines");
+                self.clock.sleep(RETRY_INTERVAL).await;
+            }
         }
     }
 }
 
 /// Makes the next change, or waits until there may be one.
-async fn step(member: &MemberStore, clock: &dyn Clock, term: Term) -> Result<(), Error> {
+async fn step(
+    member: &MemberStore,
+    clock: &dyn Clock,
+    gate: &mut DroppedFields,
+    term: Term,
+) -> Result<(), Error> {
     let mut applied = member.consensus().applied();
     applied.mark_unchanged();
     let versions = Versions::read(member).await?;
+    let active = u8::try_from(versions.active(cluster_version::NAME)).unwrap_or(u8::MAX);
+    if !member.begin_cluster_version(active).await {
+        return Err(Error::unavailable("the cluster version is not committed"));
+    }
     // After the read, so that everybody who has published is known.
     let members = member.members();
     let instances = member.range(RangeRequest::prefix(INSTANCES)).await?;
-    let (txn, raised) = plan(&versions, &counted(member.id(), &members, &instances), &instances);
+    let counted = counted(member.id(), &members, &instances);
+    let (mut txn, mut raised) = plan(&versions, &counted, &instances, None);
+    let is_held = raised.contains_key(cluster_version::NAME) && gate.holds_back().await?;
+    if is_held {
+        (txn, raised) = plan(&versions, &counted, &instances, Some(cluster_version::NAME));
+    }
     if !txn.success.is_empty() {
         // Otherwise a member of release 0.5 would log the first commands of a new cluster.
         member.update_cluster_version().await;
         if member.txn(txn.fenced(Some(term))).await?.succeeded {
+            raised.remove(cluster_version::NAME);
             for (name, version) in raised {
                 tracing::info!("version {version} of the state machine {name:?} is now active");
             }
@@ -74,6 +102,7 @@ async fn step(member: &MemberStore, clock: &dyn Clock, term: Term) -> Result<(),
         changed = versions.changed(member) => changed,
         changed = members_changed => changed,
         changed = instances_changed => changed,
+        () = gate.expired(), if is_held => Ok(()),
     }
 }
 
@@ -95,6 +124,7 @@ fn plan(
     versions: &Versions,
     members: &BTreeMap<String, bool>,
     instances: &RangeResponse,
+    held: Option<&str>,
 ) -> (Txn, BTreeMap<String, u32>) {
     let (mut current, removed): (Vec<_>, Vec<_>) =
         versions.members().partition(|(id, _)| members.contains_key(*id));
@@ -103,7 +133,9 @@ fn plan(
     let announced = instances.kvs.iter().filter(|kv| held_machine(kv).is_none());
     let published: Vec<BTreeMap<String, u32>> =
         current.iter().map(|(_, kv)| *kv).chain(announced).map(decode).collect();
-    let is_held = |name: &str| instances.kvs.iter().any(|kv| held_machine(kv) == Some(name));
+    let is_held = |name: &str| {
+        held == Some(name) || instances.kvs.iter().any(|kv| held_machine(kv) == Some(name))
+    };
     // A member that has published nothing has no machines, or has not started yet.
     let have_all_published = current.len() == members.values().filter(|counts| **counts).count();
     let candidates = if have_all_published { published.first() } else { None };
@@ -149,7 +181,8 @@ mod tests {
             let store = MemoryStore::new(ManualClock::new());
             store.txn(Txn::put(key.clone(), r#"{"m":2}"#)).await.unwrap();
             let instances = store.range(RangeRequest::prefix(INSTANCES)).await.unwrap();
-            let (txn, raised) = plan(&Versions::read(&*store).await.unwrap(), &members, &instances);
+            let (txn, raised) =
+                plan(&Versions::read(&*store).await.unwrap(), &members, &instances, None);
             assert_eq!(raised, BTreeMap::from([("m".to_owned(), 2)]));
             store.txn(meanwhile).await.unwrap();
             assert_eq!(store.txn(txn).await.unwrap().succeeded, succeeds);

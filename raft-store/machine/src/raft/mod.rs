@@ -1,6 +1,7 @@
 //! Machines on a member of the replicated store.
 
 mod activation;
+mod dropped_fields;
 mod encryption;
 mod leader;
 mod publish;
@@ -22,7 +23,8 @@ use std::sync::Arc;
 impl Machines {
     /// Adds the machines to a member, whose quota has to be set by then. Call [`Machines::publish`] once it is ready.
     #[must_use]
-    pub fn install(&self, options: MemberOptions) -> MemberOptions {
+    pub fn install(&self, mut options: MemberOptions) -> MemberOptions {
+        options.defers_cluster_version = true;
         let quota =
             if options.quota_bytes == 0 { DEFAULT_QUOTA_BYTES } else { options.quota_bytes };
         self.installed(quota).fold(options, MemberOptions::machine)

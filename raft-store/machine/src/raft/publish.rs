@@ -1,12 +1,11 @@
 //! A member tells the cluster which versions it supports.
 
-use super::activation::{self, RETRY_INTERVAL};
+use super::activation::{self, Activation, RETRY_INTERVAL};
 use crate::keys::MEMBERS;
-use crate::machines::Cipher;
+use crate::schema::check_indexes;
 use crate::versions::{EXACT, READ_BACK, Versions};
-use crate::{Error, Machines, Proposer};
+use crate::{Error, Machines, Proposer, cluster_version};
 use quorate_coordination::while_leading;
-use quorate_encryption::EncryptedStore;
 use quorate_member::MemberStore;
 use quorate_seams::{Seams, SharedClock, Task, spawn};
 use quorate_store::{Error as StoreError, SharedStore, Store, Txn};
@@ -53,8 +52,7 @@ impl Machines {
             {
                 return;
             }
-            // A leader without machines has none to activate.
-            let _tasks = (!machines.is_empty()).then(|| machines.lead(&member, &clock));
+            let _tasks = machines.lead(&member, &clock);
             while !is_published {
                 is_published = publish(&member, &machines.versions(), false).await.is_ok();
                 if !is_published {
@@ -73,27 +71,39 @@ impl Machines {
     ) -> Result<(), Error> {
         let supported = self.versions();
         Versions::read(member).await?.check(&supported)?;
-        let mut store: SharedStore = Arc::new(member.clone());
-        if let Some(Cipher { keys, random }) = self.cipher.clone() {
-            store = Arc::new(EncryptedStore::new(store, keys, random));
-        }
-        self.check_keys(&*store).await?;
+        self.check_keys(&*self.decrypting(Arc::new(member.clone()))).await?;
         publish(member, &supported, is_starting).await
     }
 
-    /// The tasks that activate versions and maintain the machines whenever the member leads.
-    fn lead(&self, member: &MemberStore, clock: &SharedClock) -> [Task<()>; 2] {
+    /// The tasks that activate versions and maintain the machines whenever the member leads, and the task that checks the
+    /// indexes before that.
+    fn lead(&self, member: &MemberStore, clock: &SharedClock) -> [Task<()>; 3] {
         let store: SharedStore = Arc::new(member.clone());
+        let decrypting = self.decrypting(Arc::clone(&store));
         let proposer: Arc<dyn Proposer> = Arc::new(member.clone());
+        let activation =
+            Activation { machines: self.clone(), member: member.clone(), clock: Arc::clone(clock) };
+        let activation =
+            while_leading(Arc::clone(&store), move |term| activation.clone().run(term));
+        let check = spawn(check_indexes_early(
+            self.clone(),
+            Arc::clone(&decrypting),
+            Arc::clone(&proposer),
+        ));
         let machines = self.clone();
-        let member = member.clone();
-        let clock = Arc::clone(clock);
-        let activation = while_leading(Arc::clone(&store), move |term| {
-            activation::run(member.clone(), Arc::clone(&clock), term)
+        let maintenance = while_leading(Arc::clone(&store), move |_| {
+            machines.maintain(&store, &decrypting, &proposer)
         });
-        let maintenance =
-            while_leading(Arc::clone(&store), move |_| machines.maintain(&store, &proposer));
-        [activation, maintenance]
+        [activation, check, maintenance]
+    }
+}
+
+/// Checks all indexes before this member leads. Whatever fails here is done when the index is needed.
+async fn check_indexes_early(machines: Machines, store: SharedStore, proposer: Arc<dyn Proposer>) {
+    for machine in &machines.all {
+        if let Err(error) = check_indexes(&*store, Some(&*proposer), machine).await {
+            tracing::debug!(%error, "cannot compare the indexes with their functions yet");
+        }
     }
 }
 
@@ -105,7 +115,7 @@ async fn publish(
 ) -> Result<(), Error> {
     let id = activation::text(member.id());
     let mut own = supported.clone();
-    if !own.is_empty() {
+    if own.keys().any(|name| name != cluster_version::NAME) {
         own.extend([READ_BACK, EXACT].map(|check| (check.to_owned(), 0)));
     }
     loop {

@@ -2,6 +2,7 @@
 
 use super::Context;
 use super::driver::Driver;
+use super::tombstones::Tombstones;
 use super::watched::Watched;
 use crate::mirror::{Snapshot, Tables};
 use crate::{Client, Index, StateMachine, Table, TableClient};
@@ -13,6 +14,7 @@ use quorate_workqueue::Next;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Why a call of a reconciler has failed. `?` converts any error into it, and a `String`.
@@ -29,12 +31,14 @@ pub struct Reconciler<M: StateMachine, K, V> {
     pub(super) tables: Watched<K, V>,
     pub(super) concurrency: Option<usize>,
     pub(super) timeout: Option<Duration>,
+    ignores_removals: bool,
 }
 
 impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + Send + Sync + 'static>
     TableClient<M, K, V>
 {
-    /// Sets up a function that the leader calls for each row, and again whenever that row is written or removed.
+    /// Sets up a function that the leader calls for each row, and again whenever that row is written or removed. The
+    /// schema has to [name the reconciler](crate::Schema::reconciler), so that no removal is missed.
     ///
     /// It must be idempotent, because it is also called when nothing has changed. It never runs twice at the same time for
     /// one key in this process. After an error or a panic it is called again with exponential back-off, 5 ms to 30 s. When
@@ -51,6 +55,7 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + Send + Sync + 's
             tables: Watched::new(name, self.table.name(), self.table.empty(M::NAME)),
             concurrency: None,
             timeout: None,
+            ignores_removals: false,
         }
     }
 }
@@ -100,9 +105,40 @@ impl<M: StateMachine, K: Key, V: Send + Sync + 'static> Reconciler<M, K, V> {
         self
     }
 
+    /// States that nothing has to be cleaned up after a removed row, so that the schema need not name the reconciler. It is
+    /// still called for the removals that it sees, but misses those around a restart or a failover.
+    pub fn ignore_removals(mut self) -> Self {
+        self.ignores_removals = true;
+        self
+    }
+
     /// Runs the reconciler whenever this instance leads, until the task is dropped. Start it on every instance.
-    pub fn start(self) -> Task<()> {
-        Driver::start(self)
+    ///
+    /// # Panics
+    /// The schema does not [name the reconciler](crate::Schema::reconciler), and it does not [ignore removals](Self::ignore_removals).
+    #[track_caller]
+    pub fn start(mut self) -> Task<()> {
+        let Watched { reconciler: name, own_name: table, .. } = self.tables;
+        let mut declared = self.client.machine().schema.reconcilers.iter();
+        let declared = declared.find(|it| it.name == name && it.table == table).cloned();
+        if declared.is_none() && !self.ignores_removals {
+            let constant = table.to_uppercase().replace(['-', '.'], "_");
+            let line = if name == table {
+                format!("schema.reconciler({constant});")
+            } else {
+                format!("schema.named_reconciler({name:?}, {constant});")
+            };
+            panic!(
+                "the reconciler {name:?} would miss removed rows: add `{line}` to the schema of the machine {:?}. If it \
+                 has nothing to clean up, start it with `table.reconcile(..).ignore_removals().start()`",
+                M::NAME
+            );
+        }
+        let prefix = declared.as_ref().map(|it| it.prefix.clone());
+        self.tables.tombstones = declared.map(Tombstones::new);
+        let entry =
+            self.client.machine().reconcilers.add(name, Arc::clone(self.client.store()), prefix);
+        Driver::start(self, entry)
     }
 }
 

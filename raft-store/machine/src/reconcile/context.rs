@@ -58,8 +58,8 @@ impl<M: StateMachine, K: Key, V: Send + Sync + 'static> Context<M, K, V> {
         super::term::fence(self.term)
     }
 
-    /// The leader's term. It rises with every election, so other systems can use it as a fencing token.
-    /// Terms start over when the cluster is restored from a backup.
+    /// The leader's term. It rises with every election, and also across restores, so other systems can use it as a
+    /// fencing token.
     pub fn term(&self) -> Term {
         self.term
     }

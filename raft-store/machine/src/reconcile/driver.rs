@@ -1,12 +1,15 @@
 //! The loop of one reconciler: adds changed keys to the queue and processes them.
 
 use super::recorder::Recorder;
+use super::started::Entry;
 use super::watched::Watched;
 use super::{Context, ReconcileError, Reconciler, term};
 use crate::mirror::Mirror;
+use crate::note::Note;
 use crate::{Error, StateMachine};
 use futures::FutureExt;
 use quorate_codec::Key;
+use quorate_coordination::unstable::TaskFence;
 use quorate_coordination::while_leading;
 use quorate_metrics::printable;
 use quorate_seams::{Backoff, Task};
@@ -25,6 +28,7 @@ const RESTART: Backoff =
 
 pub(super) struct Driver<M: StateMachine, K, V> {
     reconciler: Reconciler<M, K, V>,
+    entry: Arc<Entry>,
     runner: Runner,
     /// Held by a session and its calls. The next one waits for it, because a call that blocks outlives its term.
     turn: Arc<Mutex<()>>,
@@ -46,11 +50,11 @@ struct RowKey<K>(K);
 struct Failed(ReconcileError);
 
 impl<M: StateMachine, K: Key, V: Send + Sync + 'static> Driver<M, K, V> {
-    pub(super) fn start(reconciler: Reconciler<M, K, V>) -> Task<()> {
+    pub(super) fn start(reconciler: Reconciler<M, K, V>, entry: Arc<Entry>) -> Task<()> {
         let Reconciler { client, tables, concurrency, .. } = &reconciler;
         let store = Arc::clone(client.store());
         let runner = Runner::new(tables.reconciler, *concurrency, client.metrics(), client.seams());
-        let driver = Arc::new(Self { reconciler, runner, turn: Arc::default() });
+        let driver = Arc::new(Self { reconciler, entry, runner, turn: Arc::default() });
         while_leading(store, move |term| Arc::clone(&driver).lead(term))
     }
 
@@ -138,10 +142,25 @@ impl<M: StateMachine, K: Key, V: Send + Sync + 'static> Session<M, K, V> {
         if let Some(error) = tables.own.error_of(key) {
             return Err(error.into());
         }
-        let client =
-            reconciler.client.fenced(term::fence(self.term)).with_proposer(recorder.clone());
+        let tombstone = tables.tombstones.as_ref().and_then(|it| it.get(key)).cloned();
+        let fence = term::fence(self.term);
+        let client = reconciler.client.fenced(&fence).with_proposer(recorder.clone());
+        let carried = client.cluster.map(|cluster| TaskFence::new(Arc::new((cluster, fence))));
         let cx = Context { key: key.clone(), tables, client, term: self.term };
-        runner.within(reconciler.timeout, (reconciler.reconcile)(key.clone(), cx)).await?
+        let call = carried
+            .unwrap_or_default()
+            .around(async { (reconciler.reconcile)(key.clone(), cx).await });
+        let next = runner.within(reconciler.timeout, call).await??;
+        let machine = reconciler.client.machine();
+        if let Some((key, value)) = tombstone
+            && matches!(next, Next::Done)
+            && machine.reconcilers.finish(&self.driver.entry, &key, &value)
+        {
+            let note = Note::Reconciled { tombstone: key.to_vec(), value: value.into() };
+            note.send(machine, &**reconciler.client.proposer()).await?;
+            machine.reconcilers.forget(&key);
+        }
+        Ok(next)
     }
 }
 
@@ -167,6 +186,9 @@ impl fmt::Display for Failed {
 fn is_election(error: &Error) -> bool {
     match error {
         Error::Fenced { .. } | Error::Store(quorate_store::Error::Fenced { .. }) => true,
+        Error::Store(
+            quorate_store::Error::Indeterminate { .. } | quorate_store::Error::FenceEnded,
+        ) => true,
         Error::Store(_) | Error::Stale(_) => error.is_transient(),
         _ => false,
     }

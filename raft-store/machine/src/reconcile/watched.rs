@@ -1,6 +1,7 @@
 //! The tables that a reconciler mirrors. Their changes are the keys to reconcile.
 
 use super::by_index::ByIndex;
+use super::tombstones::Tombstones;
 use crate::mirror::view::View;
 use crate::mirror::{Change, Snapshot, Tables};
 use crate::{Error, Index};
@@ -14,8 +15,10 @@ use std::sync::Arc;
 /// Snapshots of the reconciler's own table and of the others, at one revision.
 pub(super) struct Watched<K, V> {
     pub(super) reconciler: &'static str,
-    own_name: &'static str,
+    pub(super) own_name: &'static str,
     pub(super) own: Snapshot<K, V>,
+    /// `None` if the reconciler ignores removals.
+    pub(super) tombstones: Option<Tombstones<K>>,
     others: Vec<NamedWatch<K, V>>,
     /// False until the first load is complete. That queues every row, so the watches are not asked.
     is_loaded: bool,
@@ -49,7 +52,7 @@ impl<K: Key, V: Send + Sync + 'static> Watched<K, V> {
         own_name: &'static str,
         own: Snapshot<K, V>,
     ) -> Self {
-        Self { reconciler, own_name, own, others: Vec::new(), is_loaded: false }
+        Self { reconciler, own_name, own, tombstones: None, others: Vec::new(), is_loaded: false }
     }
 
     pub(super) fn add<L: Key, W: Send + Sync + 'static>(
@@ -90,12 +93,17 @@ impl<K: Key, V: Send + Sync + 'static> View for Watched<K, V> {
     type Changes = Vec<K>;
 
     fn ranges(&self) -> Vec<KeyRange> {
-        self.others.iter().flat_map(|(_, watch)| watch.ranges()).chain(self.own.ranges()).collect()
+        let others = self.others.iter().flat_map(|(_, watch)| watch.ranges());
+        others
+            .chain(self.own.ranges())
+            .chain(self.tombstones.as_ref().map(Tombstones::range))
+            .collect()
     }
 
     fn apply(&mut self, changes: &Changes) -> Vec<K> {
         let own = self.own.apply(changes);
         let mut keys: Vec<K> = own.iter().map(|it| it.key.clone()).collect();
+        keys.extend(self.tombstones.iter_mut().flat_map(|it| it.apply(changes)));
         for (_, watch) in &mut self.others {
             watch.follow(&own, self.reconciler);
             if self.is_loaded {
@@ -111,6 +119,9 @@ impl<K: Key, V: Send + Sync + 'static> View for Watched<K, V> {
     fn changes_since(&self, earlier: &Self) -> Vec<K> {
         let mut keys: Vec<K> =
             self.own.changes_since(&earlier.own).into_iter().map(|it| it.key).collect();
+        if let Some((own, earlier)) = self.tombstones.as_ref().zip(earlier.tombstones.as_ref()) {
+            keys.extend(own.added_since(earlier));
+        }
         if !earlier.is_loaded {
             return keys;
         }
@@ -129,7 +140,7 @@ impl<K: Key, V: Send + Sync + 'static> View for Watched<K, V> {
 impl<K: Key, V> Clone for Watched<K, V> {
     fn clone(&self) -> Self {
         let others = self.others.iter().map(|(name, watch)| (*name, watch.boxed_clone())).collect();
-        Self { own: self.own.clone(), others, ..*self }
+        Self { own: self.own.clone(), tombstones: self.tombstones.clone(), others, ..*self }
     }
 }
 

@@ -96,7 +96,7 @@ mod tests {
 
     #[test]
     fn a_command_is_named_without_its_data() {
-        let name = |command| command_name(&Envelope::encode::<Any>(&command, None, &[]).unwrap());
+        let name = |command| command_name(&Envelope::encode::<Any>(&command).unwrap());
         assert_eq!(name(json!({ "SignIn": ["ada", "secret"] })).as_deref(), Some("SignIn"));
         assert_eq!(name(json!("Rotate")).as_deref(), Some("Rotate"));
         assert_eq!([name(json!(["secret"])), name(json!("token 123"))], [None, None]);

@@ -1,6 +1,6 @@
 //! The type [`Schema`].
 
-use super::{Declared, DeclaredCascade, DeclaredIndex, DeclaredTimer, Keyed};
+use super::{Declared, DeclaredCascade, DeclaredIndex, DeclaredReconciler, DeclaredTimer, Keyed};
 use crate::keys::Keys;
 use crate::tables::{JsonTable, OpenTable};
 use crate::{Index, Migration, StateMachine, Table, Timer};
@@ -35,8 +35,8 @@ impl<M: StateMachine> Schema<M> {
         self
     }
 
-    /// Declares fields that the rows of a table no longer have, so that a row loses them when it is rewritten. Other fields that
-    /// this release does not know are kept, because a later one may have added them.
+    /// Declares fields that the rows of a table no longer have, so that a row loses them when it is rewritten. A command that
+    /// would drop any other field fails with [`crate::Error::NotReady`], because a later release may have added that field.
     ///
     /// A name matches at any depth. To be more exact, put the fields that lead to it in front, as in `address.zip`.
     pub fn removed_fields<K, V>(
@@ -45,6 +45,36 @@ impl<M: StateMachine> Schema<M> {
         fields: impl IntoIterator<Item = &'static str>,
     ) -> &mut Self {
         self.declared.removed_fields.entry(table.name()).or_default().extend(fields);
+        self
+    }
+
+    /// Declares fields that commands no longer have, and that an earlier release may still send. A command with any other
+    /// field that the leader does not know fails with [`crate::Error::NotReady`]. Names match as in [`Schema::removed_fields`].
+    pub fn removed_command_fields(
+        &mut self,
+        fields: impl IntoIterator<Item = &'static str>,
+    ) -> &mut Self {
+        self.declared.removed_command_fields.extend(fields);
+        self
+    }
+
+    /// Declares the [reconciler](crate::TableClient::reconcile) of a table. Each removed row then leaves a tombstone until the
+    /// reconciler has dealt with the removal, also across restarts and failovers. The tombstones are deleted when a release
+    /// without this declaration leads.
+    pub fn reconciler<K: Key, V: Serialize + DeserializeOwned + 'static>(
+        &mut self,
+        table: Table<K, V>,
+    ) -> &mut Self {
+        self.named_reconciler(if table.is_map() { M::NAME } else { table.name() }, table)
+    }
+
+    /// As [`Schema::reconciler`], for a reconciler that has [a name of its own](crate::Reconciler::name).
+    pub fn named_reconciler<K: Key, V: Serialize + DeserializeOwned + 'static>(
+        &mut self,
+        name: &'static str,
+        table: Table<K, V>,
+    ) -> &mut Self {
+        self.declared.reconcilers.push(DeclaredReconciler::new(&self.keys, name, table));
         self
     }
 

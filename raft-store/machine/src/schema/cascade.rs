@@ -2,9 +2,9 @@
 
 use super::DeclaredIndex;
 use crate::Table;
-use crate::draft::Draft;
 use crate::keys::Keys;
-use crate::tables::{IndexId, Keyspace, Lookup, is_ambiguous};
+use crate::span::Span;
+use crate::tables::{IndexId, Keyspace};
 use crate::wire::Outcome;
 use quorate_codec::Key;
 
@@ -17,7 +17,7 @@ pub(crate) struct DeclaredCascade {
     entries: Entries,
 }
 
-type Entries = fn(&Keyspace, &Draft<'_>, &DeclaredIndex, &[u8]) -> Result<Lookup, Outcome>;
+type Entries = fn(&Keyspace, &DeclaredIndex, &[u8]) -> Result<Span, Outcome>;
 
 impl DeclaredCascade {
     pub(super) fn new<K: Key, V>(keys: &Keys, parent: Table<K, V>, index: IndexId) -> Self {
@@ -25,25 +25,12 @@ impl DeclaredCascade {
             parent: parent.name(),
             index,
             parents: parent.keyspace(keys),
-            entries: |parents, draft, index, stored| {
-                let key: K = parents.decode(stored)?;
-                // Of two stored parents with equal keys, each has the children that spell its key as it does.
-                if is_ambiguous(&key) && !parents.equal_keys(draft, key.clone(), stored).is_empty()
-                {
-                    return index.entries.equal(&key).map(Lookup::from);
-                }
-                index.entries.entries::<K, ()>(index.is_unique).equal(&key)
-            },
+            entries: |parents, index, stored| index.entries.equal(&parents.decode::<K>(stored)?),
         }
     }
 
     /// Where the index lists the children of a row.
-    pub(crate) fn entries(
-        &self,
-        draft: &Draft<'_>,
-        index: &DeclaredIndex,
-        parent: &[u8],
-    ) -> Result<Lookup, Outcome> {
-        (self.entries)(&self.parents, draft, index, parent)
+    pub(crate) fn entries(&self, index: &DeclaredIndex, parent: &[u8]) -> Result<Span, Outcome> {
+        (self.entries)(&self.parents, index, parent)
     }
 }

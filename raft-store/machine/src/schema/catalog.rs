@@ -4,6 +4,7 @@
 //! release that does not know an index marks it as dropped in the same revision in which the index
 //! would first miss a write.
 
+use super::index_check::IndexCheck;
 use super::{Declared, DeclaredIndex, DeclaredMigration};
 use crate::draft::Draft;
 use crate::span::{Direction, Span, successor};
@@ -33,6 +34,8 @@ pub(crate) struct IndexRecord {
     /// Of the index keys. A catalog that release 0.4.0 has written lacks it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) shape: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) check: Option<IndexCheck>,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,12 +90,15 @@ impl Catalog {
         }
         for index in schema.indexes_at(draft.version) {
             has_changed |= self.reshape(draft, index);
+            has_changed |= self.review(draft, index);
             if !self.indexes.contains_key(&index.path) {
-                let record = IndexRecord {
+                let mut record = IndexRecord {
                     unique: index.is_unique != self.reshaped.contains(&index.path),
                     phase: Phase::begin(draft, &index.rows),
                     shape: index.key_type.admit_checked(None).ok(),
+                    check: None,
                 };
+                record.begin_check(draft, index);
                 self.indexes.insert(index.path.clone(), record);
                 has_changed = true;
             }
@@ -139,6 +145,7 @@ impl Catalog {
             );
             return Err(Outcome::new(Kind::NotReady, reason));
         }
+        self.check_function(index)?;
         check(self.phase(index), format_args!("the build of {}", index.id))
     }
 

@@ -1,6 +1,8 @@
 //! A schema without its types.
 
-use super::{DeclaredCascade, DeclaredIndex, DeclaredMigration, DeclaredTimer, Keyed};
+use super::{
+    DeclaredCascade, DeclaredIndex, DeclaredMigration, DeclaredReconciler, DeclaredTimer, Keyed,
+};
 use crate::tables::{IndexId, JsonTable, OpenTable};
 use crate::wire::Outcome;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +15,9 @@ pub(crate) struct Declared {
     /// The same with their rows, and the map if it is declared.
     pub(crate) json_tables: Vec<JsonTable>,
     /// By table.
-    pub(crate) removed_fields: BTreeMap<&'static str, Vec<&'static str>>,
+    pub(super) removed_fields: BTreeMap<&'static str, Vec<&'static str>>,
+    pub(crate) removed_command_fields: Vec<&'static str>,
+    pub(crate) reconcilers: Vec<DeclaredReconciler>,
     pub(crate) indexes: Vec<DeclaredIndex>,
     pub(crate) cascades: Vec<DeclaredCascade>,
     pub(crate) open_tables: Vec<OpenTable>,
@@ -28,6 +32,10 @@ impl Declared {
             && self.indexes.is_empty()
             && self.timers.is_empty()
             && self.migrations.is_empty()
+    }
+
+    pub(crate) fn removed_fields(&self, table: &str) -> &[&'static str] {
+        self.removed_fields.get(table).map_or(&[], Vec::as_slice)
     }
 
     /// The keys of the declared tables and timers.

@@ -3,16 +3,15 @@
 //! The key of an entry is the index key, followed by the row's key unless the index is unique. Its
 //! value is a zero byte and the row's key.
 
+use super::index_check::Verdicts;
 use crate::Index;
 use crate::keys::Keys;
 use crate::span::join;
-use crate::tables::{IndexId, IndexOrder, Keyspace, StoredRow};
+use crate::tables::{IndexId, Keyspace, StoredRow};
 use crate::wire::Outcome;
 use bytes::Bytes;
 use quorate_codec::Key;
 use quorate_codec::shape::KeyType;
-use quorate_seams::Monotonic;
-use quorate_seams::sync::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
@@ -26,10 +25,8 @@ pub(crate) struct DeclaredIndex {
     pub(crate) versions: (Bound<u32>, Bound<u32>),
     pub(crate) rows: Keyspace,
     pub(crate) entries: Keyspace,
-    pub(crate) order: IndexOrder,
     pub(super) key_type: KeyType,
-    /// Until when queries trust its entries although the catalog has no shape for them.
-    pub(super) trusted_until: Mutex<Option<Monotonic>>,
+    pub(super) verdicts: Verdicts,
     describe: fn(&Keyspace, &[u8]) -> String,
     index_keys: Box<IndexKeys>,
 }
@@ -52,16 +49,15 @@ impl DeclaredIndex {
             versions,
             rows: table.keyspace(keys),
             entries: Keyspace::index(keys.index(&path)),
-            order: IndexOrder::new(index),
             key_type: KeyType::of::<I>(),
-            trusted_until: Mutex::default(),
+            verdicts: Verdicts::new(index.function_address()),
             path,
             describe: Keyspace::describe::<K>,
             // From the stored bytes, so that a field which is not stored cannot leave entries behind.
             index_keys: Box::new(move |this, key, row| {
                 let keys = row.with(|row| table.decode(row), |row| index.keys(row));
                 let keys = keys.map_err(|error| table.invalid(&this.rows, key, &error))?;
-                keys.iter().map(|key| this.entries.encode_checked(key)).collect()
+                keys.iter().map(|key| this.entries.encode_checked::<I>(key)).collect()
             }),
         }
     }

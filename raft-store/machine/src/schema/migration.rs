@@ -6,7 +6,6 @@ use crate::keys::{Keys, assert_name};
 use crate::tables::{JsonTable, Keyspace};
 use crate::wire::Outcome;
 use crate::{State, Table};
-use bytes::Bytes;
 use quorate_codec::Key;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -68,7 +67,6 @@ impl<Value: Serialize + DeserializeOwned> Migration<Value> {
             describe: Keyspace::describe::<K>,
             visit: Box::new(move |rows, draft, key, row| {
                 draft.check_keys(table, Access::Read)?;
-                draft.accessed.note_row(Bytes::copy_from_slice(key), Bytes::copy_from_slice(row));
                 let (key, row) = table.decode_row(rows, key, row)?;
                 visit(&mut State::new(draft), key, row);
                 Ok(())
@@ -102,6 +100,7 @@ impl<Value> fmt::Debug for Migration<Value> {
 impl DeclaredMigration {
     pub(crate) fn visit(&self, draft: &Draft<'_>, key: &[u8], row: &[u8]) -> Result<(), Outcome> {
         draft.mark_as_mending();
+        draft.accessed.allow_dropping_fields();
         (self.visit)(&self.rows, draft, key, row)
     }
 

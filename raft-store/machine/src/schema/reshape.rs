@@ -6,18 +6,9 @@ use super::keyed::sample;
 use super::{Catalog, DeclaredIndex, Phase};
 use crate::apply::{Registered, guard};
 use crate::draft::Draft;
-use crate::readiness::SchemaStatus;
 use crate::source::Source;
 use crate::span::Direction;
 use crate::tables::StoredRow;
-use crate::wire::{Kind, Outcome};
-use quorate_codec::shape::SAMPLE_KEYS;
-use quorate_seams::Clock;
-use quorate_store::{Error as StoreError, Op, OpResponse, RangeRequest, Store, Txn};
-use std::time::Duration;
-
-/// How long queries rely on a sample of an index that has no shape.
-const TRUST_INTERVAL: Duration = Duration::from_secs(10);
 
 impl Catalog {
     /// Records the shape of an index that is in use, or has it built again. Returns whether the catalog has changed.
@@ -44,59 +35,13 @@ impl Catalog {
         true
     }
 
-    /// The same without what only describes the types of a release.
+    /// The same without what only describes the types and the builds of a release.
     pub(crate) fn without_shapes(mut self) -> Self {
         for record in self.indexes.values_mut() {
             record.shape = None;
+            record.check = None;
         }
         self
-    }
-}
-
-impl SchemaStatus {
-    /// Fails if an index has no shape, and its entries at this revision are not what this release computes. That is so until a
-    /// leader of a release after 0.4.0 has looked at it.
-    pub(crate) async fn check_entries(
-        &self,
-        machine: &Registered,
-        index: &DeclaredIndex,
-        store: &dyn Store,
-        clock: &dyn Clock,
-    ) -> Result<Result<(), Outcome>, StoreError> {
-        if self.catalog.indexes.get(&index.path).is_none_or(|record| record.shape.is_some()) {
-            return Ok(Ok(()));
-        }
-        let now = clock.now();
-        if index.trusted_until.lock().is_some_and(|until| now < until) {
-            return Ok(Ok(()));
-        }
-        let pin = |request: RangeRequest| request.at(self.revision).serializable();
-        for direction in [Direction::Ascending, Direction::Descending] {
-            let request = pin(direction.request(&index.entries.all()).limit(SAMPLE_KEYS));
-            let entries = store.range(request).await?.kvs;
-            let keys: Vec<_> = entries.iter().map(|entry| index.row_key(&entry.value)).collect();
-            let reads = keys.iter().map(|key| Op::Range(pin(RangeRequest::key(key.clone()))));
-            let rows = match store.txn(Txn::ops(reads)).await {
-                Ok(done) => done.responses,
-                // A row that cannot be decrypted tells nothing.
-                Err(StoreError::Invalid { .. }) => continue,
-                Err(error) => return Err(error),
-            };
-            for ((entry, key), row) in entries.iter().zip(&keys).zip(rows) {
-                if let OpResponse::Range(found) = row
-                    && let Some(row) = found.kvs.first()
-                    && is_foreign(machine, index, &entry.key, key, &row.value)
-                {
-                    let reason = format!(
-                        "{} is built again once this release leads, because its keys have another type",
-                        index.id
-                    );
-                    return Ok(Err(Outcome::new(Kind::NotReady, reason)));
-                }
-            }
-        }
-        *index.trusted_until.lock() = Some(now + TRUST_INTERVAL);
-        Ok(Ok(()))
     }
 }
 

@@ -7,7 +7,7 @@ use super::Keyed;
 use crate::draft::Draft;
 use crate::keys::Keys;
 use crate::overlay::Overlay;
-use crate::reset::Deadline;
+use crate::reset::{Deadline, Origin};
 use crate::source::Source;
 use crate::tables::Keyspace;
 use crate::time::Timestamp;
@@ -70,10 +70,17 @@ impl DeclaredTimer {
         Deadline::decode(overlay.get(key)?)
     }
 
-    pub(crate) fn set(&self, draft: &Draft<'_>, key: &Bytes, deadline: Timestamp, failures: u32) {
+    pub(crate) fn set(
+        &self,
+        draft: &Draft<'_>,
+        key: &Bytes,
+        deadline: Timestamp,
+        origin: Origin,
+        failures: u32,
+    ) {
         let overlay = &draft.overlay;
         self.cancel(overlay, key);
-        let stored = Deadline { time: deadline, origin: Some(draft.origin()) };
+        let stored = Deadline { time: deadline, origin: Some(origin) };
         overlay.write(key.clone(), Some(stored.encode()));
         let failures = Bytes::copy_from_slice(&failures.to_be_bytes());
         overlay.write(self.queue_key(deadline, key), Some(failures));

@@ -1,6 +1,7 @@
-//! What a command has done with its tables: whose keys it has checked, and which rows it has read.
+//! What a command has done with its tables: whose keys it has checked, and which rows it may have moved.
 //!
-//! Invariant: a row that the command has read and then replaces keeps the fields that this release does not know.
+//! Invariant: only a migration drops a field of a row that this release does not know. A command may delete such a row, unless
+//! it has read the row and also writes another, which may be a copy without the field.
 
 use crate::Table;
 use crate::draft::Draft;
@@ -12,17 +13,21 @@ use quorate_codec::{Key, unknown_fields};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::TypeId;
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeSet;
 
 #[derive(Default)]
 pub(crate) struct Accessed {
     /// The tables and the types of their keys that fit.
     checked: RefCell<Vec<(&'static str, TypeId)>>,
     /// The rows that were read one by one, by their keys in the store.
-    rows: RefCell<BTreeMap<Bytes, Bytes>>,
+    rows: RefCell<BTreeSet<Bytes>>,
     /// The tables that were iterated over. All their rows count as read, so that a scan need not keep a list.
     scanned: RefCell<Vec<&'static str>>,
+    /// The failure for a row with an unknown field that was read and deleted.
+    deleted_field: OnceCell<Outcome>,
+    has_added_row: Cell<bool>,
+    may_drop_fields: Cell<bool>,
 }
 
 impl Accessed {
@@ -30,12 +35,17 @@ impl Accessed {
         self.checked.borrow_mut().retain(|(name, _)| *name != table);
     }
 
-    pub(crate) fn note_row(&self, key: Bytes, row: Bytes) {
-        self.rows.borrow_mut().insert(key, row);
+    pub(crate) fn allow_dropping_fields(&self) {
+        self.may_drop_fields.set(true);
     }
 
-    pub(super) fn forget_row(&self, key: &[u8]) {
-        self.rows.borrow_mut().remove(key);
+    /// The failure of a command that may have moved a row, and lost a field of it.
+    pub(crate) fn into_failure(self) -> Option<Outcome> {
+        self.deleted_field.into_inner().filter(|_| self.has_added_row.get())
+    }
+
+    pub(super) fn note_row(&self, key: Bytes) {
+        self.rows.borrow_mut().insert(key);
     }
 
     pub(super) fn note_scan(&self, table: &'static str) {
@@ -66,35 +76,62 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// What to store for a new row, given the one that it replaces.
-    pub(super) fn with_unknown_fields<K, V: Serialize + DeserializeOwned>(
+    /// Fails if a new row lacks a field of the stored one that this release does not know.
+    pub(super) fn check_replacement<K: Key, V: Serialize + DeserializeOwned>(
         &self,
         table: Table<K, V>,
         key: &[u8],
-        row: Bytes,
-    ) -> serde_json::Result<Bytes> {
-        let mut old = self.accessed.rows.borrow().get(key).cloned();
-        if old.is_none() && self.accessed.scanned.borrow().contains(&table.name()) {
-            old = self.overlay.get(key);
-        }
-        let Some(old) = old else { return Ok(row) };
-        let removed = self.machine.schema.removed_fields.get(table.name());
-        let removed = removed.map_or(&[][..], Vec::as_slice);
-        let kept = if !table.is_map() {
-            unknown_fields::keep::<V>(&old, &row, removed)
-        } else if self.overlay.runs_on_leader() {
-            unknown_fields::keep_tagged::<V>(&old, &row, removed)
-        } else {
-            // A logged command must write what it wrote at first; see `crate::replay`.
-            Ok(None)
+        new: &[u8],
+    ) -> Result<(), Outcome> {
+        let Some(old) = self.overlay.get(key) else {
+            self.accessed.has_added_row.set(true);
+            return Ok(());
         };
-        let kept = kept.map_err(|error| {
-            serde::ser::Error::custom(format_args!("{error}: declare it with `removed_fields`"))
-        })?;
-        let row = kept.map_or(row, Bytes::from);
-        if let Some(read) = self.accessed.rows.borrow_mut().get_mut(key) {
-            *read = row.clone();
+        if !table.is_map() && unknown_fields::has_same_fields(&old, new) {
+            return Ok(());
         }
-        Ok(row)
+        // The row of an open table may come from a later release, and have such fields itself.
+        let mut dropped = self.unknown_fields(table, &old);
+        if !dropped.is_empty() {
+            let kept = self.unknown_fields(table, new);
+            dropped.retain(|field| !kept.contains(field));
+        }
+        dropped.first().map_or(Ok(()), |field| Err(self.dropped_field(table, key, field)))
+    }
+
+    /// Precedes the deletion of a row.
+    pub(super) fn note_deletion<K: Key, V: Serialize + DeserializeOwned>(
+        &self,
+        table: Table<K, V>,
+        key: &[u8],
+    ) {
+        let Accessed { rows, scanned, deleted_field, .. } = &self.accessed;
+        if (rows.borrow().contains(key) || scanned.borrow().contains(&table.name()))
+            && let Some(old) = self.overlay.get(key)
+            && let Some(field) = self.unknown_fields(table, &old).first()
+        {
+            deleted_field.get_or_init(|| self.dropped_field(table, key, field));
+        }
+    }
+
+    fn unknown_fields<K: Key, V: Serialize + DeserializeOwned>(
+        &self,
+        table: Table<K, V>,
+        row: &[u8],
+    ) -> Vec<String> {
+        // A logged command must write what it wrote at first; see `crate::replay`.
+        if self.accessed.may_drop_fields.get() || !self.overlay.runs_on_leader() {
+            return Vec::new();
+        }
+        table.unknown_fields(row, self.machine.schema.removed_fields(table.name()))
+    }
+
+    fn dropped_field<K: Key, V: Serialize + DeserializeOwned>(
+        &self,
+        table: Table<K, V>,
+        key: &[u8],
+        field: &str,
+    ) -> Outcome {
+        table.dropped_field(&table.keyspace(&self.machine.keys).describe::<K>(key), field)
     }
 }

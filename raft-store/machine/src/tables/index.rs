@@ -103,6 +103,15 @@ impl<K, V, I> Index<K, V, I> {
         IndexId { table: self.table.name(), name: self.name }
     }
 
+    /// Tells the functions of one program apart.
+    pub(crate) fn function_address(&self) -> usize {
+        match self.function {
+            Function::One(key) => key as usize,
+            Function::Optional(key) => key as usize,
+            Function::Many(keys) => keys as usize,
+        }
+    }
+
     pub(crate) fn keys(&self, row: &V) -> Vec<I> {
         match self.function {
             Function::One(key) => vec![key(row)],

@@ -1,8 +1,9 @@
 //! An index during a command.
 
-use super::{Finder, Lookup, is_ambiguous};
+use super::Keyspace;
 use crate::draft::Draft;
 use crate::schema::DeclaredIndex;
+use crate::span::Span;
 use crate::wire::Outcome;
 use crate::{AsKey, Index, Prefix, Rows, TableHandle};
 use quorate_codec::Key;
@@ -24,14 +25,6 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned, I: Key> IndexHandle<'a, K, V, 
     /// The first row with an index key; in a unique index, the only one.
     #[must_use]
     pub fn get(&self, key: &(impl AsKey<I> + ?Sized)) -> Option<(K, V)> {
-        // A key that is stored as it is given needs no scan.
-        if let Some(index) = self.declared
-            && index.is_unique
-            && is_ambiguous(key)
-            && let Some(row) = self.rows(|_| index.entries.equal(key).map(Lookup::from)).next()
-        {
-            return Some(row);
-        }
         self.get_all(key).next()
     }
 
@@ -63,12 +56,9 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned, I: Key> IndexHandle<'a, K, V, 
         self.rows(|entries| entries.beginning_with(prefix))
     }
 
-    fn rows(&self, find: impl FnOnce(Finder<'_, I>) -> Result<Lookup, Outcome>) -> Rows<'a, K, V> {
-        let lookup = match self.declared {
-            Some(index) => find(index.entries.entries::<I, K>(index.is_unique)),
-            None => Ok(Lookup::default()),
-        };
-        Rows::new(self.table.clone(), self.declared, lookup)
+    fn rows(&self, find: impl FnOnce(&Keyspace) -> Result<Span, Outcome>) -> Rows<'a, K, V> {
+        let span = self.declared.map_or_else(|| Ok(Span::default()), |index| find(&index.entries));
+        Rows::new(self.table.clone(), self.declared, span)
     }
 }
 

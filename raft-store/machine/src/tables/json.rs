@@ -3,7 +3,7 @@
 use super::{Keyspace, Table};
 use crate::keys::Keys;
 use bytes::Bytes;
-use quorate_codec::{Key, tagged, unknown_fields};
+use quorate_codec::{Key, tagged};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -22,7 +22,9 @@ trait Codec: Send + Sync {
     fn parse_key(&self, rows: &Keyspace, json: &str) -> Result<Bytes, String>;
     fn show_row(&self, stored: &[u8]) -> Result<String, String>;
     fn parse_row(&self, json: &str) -> Result<Vec<u8>, String>;
-    fn keep_unknown(&self, old: &[u8], new: Vec<u8>, removed: &[&str]) -> Result<Vec<u8>, String>;
+    fn unknown_fields(&self, stored: &[u8], removed: &[&str]) -> Vec<String>;
+    /// Whether the row is the same after it has been shown and parsed.
+    fn survives_json(&self, stored: &[u8]) -> bool;
 }
 
 impl JsonTable {
@@ -62,7 +64,12 @@ impl JsonTable {
         )
     }
 
-    /// The row that replaces `old`. It keeps the fields that this release does not know, unless they are `removed`.
+    /// See [`Table::unknown_fields`].
+    pub(crate) fn unknown_fields(&self, stored: &[u8], removed: &[&str]) -> Vec<String> {
+        self.codec.unknown_fields(stored, removed)
+    }
+
+    /// The row that replaces `old`. It fails if that would lose something which the operator was not shown.
     pub(crate) fn parse_row(
         &self,
         json: &str,
@@ -80,7 +87,15 @@ impl JsonTable {
                 return Err(format!("its type has no field `{}`", omitted.name));
             }
         }
-        self.codec.keep_unknown(old, new, removed)
+        if let Some(field) = self.unknown_fields(old, removed).first() {
+            return Err(format!(
+                "the stored row has the field `{field}`, which this release does not know and would drop"
+            ));
+        }
+        if !self.codec.survives_json(old) {
+            return Err("the stored row has a value that JSON cannot show, such as a number that is not finite".to_owned());
+        }
+        Ok(new)
     }
 
     /// Whether the type skips a field of a row. It may also leave out a field that it reads, such as an empty one or an
@@ -119,11 +134,14 @@ impl<K: Key, V: Serialize + DeserializeOwned + 'static> Codec for Table<K, V> {
         encode(&serde_json::from_str::<V>(json).map_err(text)?).map_err(text)
     }
 
-    fn keep_unknown(&self, old: &[u8], new: Vec<u8>, removed: &[&str]) -> Result<Vec<u8>, String> {
-        if self.is_map() {
-            return Ok(new);
-        }
-        Ok(unknown_fields::keep::<V>(old, &new, removed).map_err(text)?.unwrap_or(new))
+    fn unknown_fields(&self, stored: &[u8], removed: &[&str]) -> Vec<String> {
+        Table::unknown_fields(*self, stored, removed)
+    }
+
+    /// A row that cannot be decoded or shown at all is there to be replaced.
+    fn survives_json(&self, stored: &[u8]) -> bool {
+        let Ok(row) = self.decode(stored) else { return true };
+        serde_json::to_vec(&row).is_err() || quorate_codec::json::to_vec(&row).is_ok()
     }
 }
 

@@ -4,8 +4,8 @@ use crate::span::{Span, join, prefixed, successor};
 use crate::wire::{Kind, Outcome};
 use crate::{AsKey, Prefix};
 use bytes::Bytes;
-use quorate_codec::key::Order;
 use quorate_codec::{Key, key};
+use quorate_types::limits::MAX_REQUEST_BYTES;
 use ring::digest::{SHA256, digest};
 use serde::Serialize;
 use serde_json::Value;
@@ -54,32 +54,27 @@ impl Keyspace {
         } else {
             key::to_vec(key).map_err(|error| self.invalid(&error))?
         };
+        if self.encoding != Encoding::Index && encoded.len() > MAX_REQUEST_BYTES {
+            return Err(self.too_long(&format_args!("a key of {} bytes", encoded.len())));
+        }
         Ok(self.store_key(encoded))
     }
 
     /// The store's key, for a write: it is within the limit, and will be read back.
-    pub(crate) fn encode_checked(&self, key: &impl Key) -> Result<Bytes, Outcome> {
-        if self.is_text() {
-            return self.encode(key);
-        }
-        let encoded = key::to_vec_checked(key).map_err(|error| self.invalid(&error))?;
-        if self.encoding == Encoding::Typed && encoded.len() > MAX_KEY_BYTES {
-            return Err(self.too_long(&format_args!("a key of {} bytes", encoded.len())));
-        }
-        Order::observe(key, &encoded);
-        Ok(self.store_key(encoded))
-    }
-
-    /// As [`Self::encode_checked`], for a borrowed key. That is encoded before it is cloned, which refuses a key whose depth
-    /// would overflow the stack.
-    pub(crate) fn encode_borrowed<K: Key>(
+    pub(crate) fn encode_checked<K: Key>(
         &self,
         key: &(impl AsKey<K> + ?Sized),
     ) -> Result<Bytes, Outcome> {
-        if !self.is_text() {
-            key::to_vec(key).map_err(|error| self.invalid(&error))?;
+        if self.is_text() {
+            return self.encode(key);
         }
-        self.encode_checked(&key.to_owned())
+        // Encoded before it is cloned, which refuses a key whose depth would overflow the stack.
+        let encoded = key::to_vec(key).map_err(|error| self.invalid(&error))?;
+        if self.encoding == Encoding::Typed && encoded.len() > MAX_KEY_BYTES {
+            return Err(self.too_long(&format_args!("a key of {} bytes", encoded.len())));
+        }
+        key::check(&key.to_owned(), &encoded).map_err(|error| self.invalid(&error))?;
+        Ok(self.store_key(encoded))
     }
 
     pub(crate) fn decode<K: Key>(&self, stored: &[u8]) -> Result<K, Outcome> {
@@ -88,9 +83,7 @@ impl Keyspace {
             let text = Value::from(String::from_utf8_lossy(encoded));
             serde_json::from_value(text).map_err(|error| self.invalid(&error))
         } else {
-            let key = key::from_slice(encoded).map_err(|error| self.invalid(&error))?;
-            Order::observe_read(&key, encoded);
-            Ok(key)
+            key::from_slice(encoded).map_err(|error| self.invalid(&error))
         }
     }
 
@@ -146,7 +139,7 @@ impl Keyspace {
     }
 
     /// Whether a key of the store with this length ends in a hash.
-    pub(crate) fn is_hashed(&self, length: usize) -> bool {
+    fn is_hashed(&self, length: usize) -> bool {
         self.encoding == Encoding::Index && length > self.prefix.len() + MAX_KEY_BYTES
     }
 

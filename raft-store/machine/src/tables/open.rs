@@ -9,9 +9,11 @@ use crate::source::{Source, Writes};
 use crate::wire::{Kind, Outcome};
 use crate::{State, Table};
 use quorate_codec::Key;
+use quorate_codec::unknown_fields::missing_names;
 use ring::digest::{SHA256, digest};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// The body of a command in [`crate::wire::Mode::Row`].
 ///
@@ -34,9 +36,21 @@ pub(crate) enum Condition {
     Absent,
     /// A row with this SHA-256.
     Digest(Vec<u8>),
+    /// No row, or one that the new row lacks no field of, but for fields with these names. It needs cluster version 7.
+    Dropping(BTreeSet<String>),
 }
 
 impl Condition {
+    fn holds(&self, stored: Option<&[u8]>, new: Option<&[u8]>) -> bool {
+        match self {
+            Self::Any => true,
+            Self::Dropping(names) => stored
+                .zip(new)
+                .is_none_or(|(stored, new)| missing_names(stored, new).is_subset(names)),
+            exact => *exact == Self::of(stored),
+        }
+    }
+
     /// The condition that exactly this is stored.
     pub(crate) fn of(stored: Option<&[u8]>) -> Self {
         stored.map_or(Self::Absent, |row| Self::Digest(digest(&SHA256, row).as_ref().to_vec()))
@@ -95,17 +109,17 @@ impl RowWrite {
             quorate_codec::from_slice(&self.key).map_err(quorate_codec::Error::into_serde)?;
         let rows = State::<()>::new(draft).table(table);
         let stored = rows.locate(&key).and_then(|key| draft.overlay.get(&key));
-        if self.condition != Condition::Any && self.condition != Condition::of(stored.as_deref()) {
+        if !self.condition.holds(stored.as_deref(), self.row.as_deref()) {
             return Ok(Outcome::new(Kind::Rejection, stored.unwrap_or_default()));
         }
         if let Some(row) = self.row {
-            rows.insert(&key, &table.decode(&row)?);
-            // The map chooses its encoding on the leader.
-            if !table.is_map()
-                && let Some(key) = rows.locate(&key)
-                && draft.overlay.get(&key).is_some_and(|written| written != row)
-            {
-                draft.write_row(table.name(), key, Some(row.into()));
+            let decoded = table.decode(&row)?;
+            if table.is_map() {
+                // The map chooses its encoding on the leader.
+                rows.insert(&key, &decoded);
+            } else {
+                // With any other condition, the sender has checked the stored row by its own type.
+                rows.insert_encoded(&key, row.into(), self.condition == Condition::Any);
             }
         } else {
             rows.delete(&key);

@@ -1,21 +1,19 @@
 //! The iterator over a range of a table or an index.
 
-use super::{Entry, Lookup};
 use crate::TableHandle;
-use crate::overlay::{Overlay, Scan};
+use crate::overlay::Scan;
 use crate::schema::DeclaredIndex;
 use crate::source::Source;
-use crate::span::Direction;
+use crate::span::{Direction, Span};
 use crate::wire::Outcome;
 use bytes::Bytes;
 use quorate_codec::Key;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::{fmt, vec};
+use std::fmt;
 
 /// Iterates over rows and their keys, from either end. It reads them as they are asked for, so its
-/// cost does not depend on the size of the range. The exception is a type of [`Key`] whose bytes do not
-/// sort as it does: then all keys are read and sorted first.
+/// cost does not depend on the size of the range.
 ///
 /// The table may be written meanwhile. The iterator returns each row as it is then, and leaves out
 /// those that have been removed. It does not visit keys that did not exist when it was made, so
@@ -25,50 +23,17 @@ pub struct Rows<'a, K, V> {
     table: TableHandle<'a, K, V>,
     /// The index whose entries `scan` returns, if it does not return the rows themselves.
     index: Option<&'a DeclaredIndex>,
-    scan: Entries<'a>,
-}
-
-/// The keys of the store that are left to visit, with their present values.
-enum Entries<'a> {
-    Stored(Scan<'a>),
-    Sorted(&'a Overlay<'a>, vec::IntoIter<Entry>),
-}
-
-impl Entries<'_> {
-    fn advance(&mut self, direction: Direction) -> Option<(Bytes, Bytes)> {
-        match self {
-            Self::Stored(scan) => scan.advance(direction),
-            Self::Sorted(overlay, entries) => loop {
-                let Entry { key, .. } = direction.next(entries)?;
-                if let Some(value) = overlay.get(&key) {
-                    return Some((key, value));
-                }
-            },
-        }
-    }
-}
-
-impl Iterator for Entries<'_> {
-    type Item = (Bytes, Bytes);
-
-    fn next(&mut self) -> Option<Self::Item> {
-        self.advance(Direction::Ascending)
-    }
+    scan: Scan<'a>,
 }
 
 impl<'a, K: Key, V: Serialize + DeserializeOwned> Rows<'a, K, V> {
     pub(super) fn new(
         table: TableHandle<'a, K, V>,
         index: Option<&'a DeclaredIndex>,
-        lookup: Result<Lookup, Outcome>,
+        span: Result<Span, Outcome>,
     ) -> Self {
-        let overlay = &table.draft.overlay;
-        let lookup = table.draft.check(table.begin_scan().and(lookup)).unwrap_or_default();
-        let scan = if lookup.sorter.is_some() {
-            Entries::Sorted(overlay, lookup.entries(overlay, index).into_iter())
-        } else {
-            Entries::Stored(overlay.range(lookup.span))
-        };
+        let span = table.draft.check(table.begin_scan().and(span)).unwrap_or_default();
+        let scan = table.draft.overlay.range(span);
         Self { table, index, scan }
     }
 

@@ -6,7 +6,7 @@ use crate::keys::{Keys, assert_name};
 use crate::source::{Source, UNDECRYPTABLE};
 use crate::wire::{Kind, Outcome};
 use bytes::Bytes;
-use quorate_codec::Key;
+use quorate_codec::{Key, unknown_fields};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;
@@ -86,6 +86,22 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
         } else {
             quorate_codec::from_slice(row).map_err(quorate_codec::Error::into_serde)
         }
+    }
+
+    /// The fields of a stored row that `V` does not know, and that are not `removed`. A row that cannot be decoded has none.
+    pub(crate) fn unknown_fields(self, stored: &[u8], removed: &[&str]) -> Vec<String> {
+        let find = if self.is_map() { unknown_fields::find_tagged } else { unknown_fields::find };
+        self.decode(stored).map(|row| find(&row, stored, removed)).unwrap_or_default()
+    }
+
+    /// The failure for a write that would drop such a field.
+    pub(crate) fn dropped_field(self, key: &str, field: &str) -> Outcome {
+        let reason = format!(
+            "the row {key} of the table {:?} has the field `{field}`, which this release does not know and would drop: \
+             finish the upgrade, or declare a former field with `Schema::removed_fields`",
+            self.name
+        );
+        Outcome::new(Kind::NotReady, reason)
     }
 
     /// Decodes a key of the store and its value.

@@ -28,7 +28,7 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
         let key = self.locate(key)?;
         let row = self.draft.overlay.get(&key)?;
         let value = self.check(&key, self.table.decode(&row))?;
-        self.draft.accessed.note_row(key, row);
+        self.draft.accessed.note_row(key);
         Some(value)
     }
 
@@ -38,37 +38,50 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
         self.locate(key).is_some_and(|key| self.draft.overlay.get(&key).is_some())
     }
 
-    /// Inserts or replaces a row, and updates the table's indexes. If the command has read the row that it replaces, the
-    /// fields that `V` does not know are kept; see [`crate::Schema::removed_fields`].
+    /// Inserts or replaces a row, and updates the table's indexes. The command fails if the row that it replaces has a field
+    /// that `V` does not know; see [`crate::Schema::removed_fields`].
     pub fn insert(&self, key: &(impl AsKey<K> + ?Sized), row: &V) {
-        if !self.draft.admit_write() {
+        self.write(key, true, |key| self.check(key, self.table.encode(&self.draft.overlay, row)));
+    }
+
+    /// As [`Self::insert`], for a row that a client has encoded.
+    pub(super) fn insert_encoded(&self, key: &K, row: Bytes, checks_fields: bool) {
+        self.write(key, checks_fields, |_| Some(row));
+    }
+
+    fn write(
+        &self,
+        key: &(impl AsKey<K> + ?Sized),
+        checks_fields: bool,
+        encode: impl FnOnce(&[u8]) -> Option<Bytes>,
+    ) {
+        let draft = self.draft;
+        if !draft.admit_write() {
             return;
         }
-        if self.draft.check(self.draft.check_keys(self.table, Access::Insert)).is_some()
-            && let Some(encoded) = self.draft.check(self.keyspace.encode_borrowed(key))
-            && let key = self.keyspace.locate(self.draft, key, encoded)
-            && let Some(row) = self.check(&key, self.table.encode(&self.draft.overlay, row))
-            && let Some(row) =
-                self.check(&key, self.draft.with_unknown_fields(self.table, &key, row))
+        if draft.check(draft.check_keys(self.table, Access::Insert)).is_some()
+            && let Some(key) = draft.check(self.keyspace.encode_checked(key))
+            && let Some(row) = encode(&key)
+            && (!checks_fields
+                || draft.check(draft.check_replacement(self.table, &key, &row)).is_some())
         {
-            self.draft.write_row(self.table.name(), key, Some(row));
+            draft.write_row(self.table.name(), key, Some(row));
         } else {
-            self.draft.count_failed_write();
+            draft.count_failed_write();
         }
     }
 
     /// Removes a row and returns it.
     pub fn remove(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<V> {
         let row = self.get(key)?;
-        // It still counts as read, in case the command inserts it again.
-        self.draft.delete_row(self.table.name(), self.locate(key)?);
+        self.delete(key);
         Some(row)
     }
 
     /// Removes a row, if it exists. This also works for one that cannot be decoded.
     pub fn delete(&self, key: &(impl AsKey<K> + ?Sized)) {
         if let Some(key) = self.locate(key) {
-            self.draft.accessed.forget_row(&key);
+            self.draft.note_deletion(self.table, &key);
             self.draft.delete_row(self.table.name(), key);
         }
     }
@@ -85,7 +98,7 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
 
     /// The rows with keys in a range. A range that ends before it starts is empty.
     pub fn range(&self, range: impl RangeBounds<K>) -> Rows<'a, K, V> {
-        Rows::new(self.clone(), None, self.keyspace.rows().range(&range))
+        Rows::new(self.clone(), None, self.keyspace.range(&range))
     }
 
     /// The rows whose keys begin with a [`Prefix`].
@@ -93,7 +106,7 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
         &self,
         prefix: &(impl Prefix<K, FIELDS> + ?Sized),
     ) -> Rows<'a, K, V> {
-        Rows::new(self.clone(), None, self.keyspace.rows::<K>().beginning_with(prefix))
+        Rows::new(self.clone(), None, self.keyspace.beginning_with(prefix))
     }
 
     /// Precedes an iteration over the table or one of its indexes. Fails if the stored keys have another type.
@@ -106,8 +119,7 @@ impl<'a, K: Key, V: Serialize + DeserializeOwned> TableHandle<'a, K, V> {
     /// The store's key of a row.
     pub(super) fn locate(&self, key: &(impl AsKey<K> + ?Sized)) -> Option<Bytes> {
         self.draft.check(self.draft.check_keys(self.table, Access::Read))?;
-        let encoded = self.draft.check(self.keyspace.encode(key))?;
-        Some(self.keyspace.locate(self.draft, key, encoded))
+        self.draft.check(self.keyspace.encode(key))
     }
 
     fn check<T>(&self, key: &[u8], coded: serde_json::Result<T>) -> Option<T> {

@@ -1,9 +1,10 @@
-//! Writes a row together with its index entries.
+//! Writes a row together with its index entries and its tombstones.
 //!
 //! Invariants: an index has the entries of exactly those rows that the catalog says it covers. Until a unique index covers
 //! all rows, only migrations and commands that mend a stuck row give a row a new key in that index.
 
 use super::{IndexId, StoredRow};
+use crate::cluster_version;
 use crate::draft::Draft;
 use crate::schema::{DeclaredCascade, DeclaredIndex, Phase};
 use crate::source::Source;
@@ -46,8 +47,8 @@ impl<'a> Draft<'a> {
         }
         self.require_leader();
         let index = self.index(cascade.index)?;
-        let children = cascade.entries(self, index, parent)?;
-        Ok(children.entries(&self.overlay, Some(index)).into_iter().map(|it| it.row).collect())
+        let entries = self.overlay.range(cascade.entries(index, parent)?);
+        Ok(entries.map(|(_, value)| index.row_key(&value)).collect())
     }
 
     /// Puts a row, or deletes it if it is `None`.
@@ -57,6 +58,9 @@ impl<'a> Draft<'a> {
         let old = LazyCell::new(|| old.as_deref().map(StoredRow::new));
         let new = row.as_deref().map(StoredRow::new);
         for index in self.machine.schema.indexes.iter().filter(|index| index.id.table == table) {
+            if self.overlay.runs_on_leader() {
+                self.check(catalog.check_function(index));
+            }
             if index.is_unique
                 && index.versions.contains(&self.version)
                 && self.overlay.runs_on_leader()
@@ -76,7 +80,20 @@ impl<'a> Draft<'a> {
             self.mark_as_mending();
             self.update_catalog(|catalog| catalog.resume_at(&key));
         }
+        if row.is_none() {
+            self.leave_tombstones(table, &key);
+        }
         self.overlay.write(key.clone(), row.clone());
+    }
+
+    /// Tells the reconcilers of a table that a row is removed. Each removal has another value.
+    fn leave_tombstones(&self, table: &str, key: &[u8]) {
+        for reconciler in self.machine.schema.reconcilers.iter().filter(|it| it.table == table) {
+            if cluster_version::is_reached(&self.overlay) && self.overlay.get(key).is_some() {
+                let value = self.overlay.revision().0.to_be_bytes().to_vec();
+                self.overlay.write(reconciler.tombstone(key), Some(value.into()));
+            }
+        }
     }
 
     /// Replaces the entries of a row's old value by those of its new one. If another row has one of
@@ -95,8 +112,7 @@ impl<'a> Draft<'a> {
         }
         for entry in new.difference(&old) {
             if index.is_unique
-                && let Some(taken) =
-                    self.overlay.get(entry).or_else(|| index.equal_entry(self, entry, key))
+                && let Some(taken) = self.overlay.get(entry)
             {
                 return Some(index.row_key(&taken));
             }

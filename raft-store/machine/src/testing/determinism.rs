@@ -90,7 +90,7 @@ fn encode<M: StateMachine>(commands: impl IntoIterator<Item = M::Command>) -> Ve
         let since = wire::since::<M>(&command);
         let encoded = match quorate_codec::json::to_vec(&command) {
             Ok(json) => Ok(Envelope::new::<M>(since, &[], &json).to_bytes()),
-            Err(_) => Envelope::encode::<M>(&command, None, &[]),
+            Err(_) => Envelope::encode::<M>(&command),
         };
         (since, encoded.unwrap_or_else(|error| panic!("{error}")))
     };

@@ -4,7 +4,7 @@ use crate::apply::{Effects, Registered, Unsupported, check_size, check_writes};
 use crate::draft::Draft;
 use crate::maintenance::{Forecast, Maintenance, Report};
 use crate::memory::Replica;
-use crate::source::{Source, Writes};
+use crate::source::Source;
 use crate::time::Timestamp;
 use crate::wire::{self, Envelope, Outcome};
 use crate::{AsKey, Error, State, StateMachine, Table, versions};
@@ -49,9 +49,7 @@ impl<M: StateMachine> Harness<M> {
 
     /// Sets the active version for the following commands.
     pub fn activate(&mut self, version: u32) {
-        self.replica
-            .keys
-            .insert(self.machine.keys.active.clone().into(), version.to_string().into());
+        self.replica.activate(&self.machine, version);
     }
 
     /// Applies a command.
@@ -67,7 +65,7 @@ impl<M: StateMachine> Harness<M> {
         if needed > active {
             return Err(Error::Inactive { machine, needed, active });
         }
-        self.apply(&Envelope::encode::<M>(&command, None, &[])?)?.decode::<M>()
+        self.apply(&Envelope::encode::<M>(&command)?)?.decode::<M>()
     }
 
     /// The time of the next command. It begins on 1 January 2026.
@@ -244,8 +242,8 @@ impl<M> fmt::Debug for Harness<M> {
 /// An empty state at a version.
 pub(super) fn empty(machine: &Registered, version: u32) -> Replica {
     let mut replica = Replica { time: ManualClock::new().wall(), ..Replica::default() };
-    let active = (machine.keys.active.clone().into(), Some(version.to_string().into()));
-    replica.write(Writes::from([active]), replica.revision.next());
+    replica.activate(machine, version);
+    replica.revision = replica.revision.next();
     replica
 }
 

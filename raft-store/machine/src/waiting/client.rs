@@ -2,7 +2,7 @@
 
 use super::reads::Blocked;
 use crate::wire::{self, Envelope, Kind, Mode, Outcome};
-use crate::{Client, Error, StateMachine, encode};
+use crate::{Client, Error, StateMachine};
 use quorate_seams::timeout;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use std::time::Duration;
 const MAX_SLEEP: Duration = Duration::from_hours(24);
 
 impl<M: StateMachine> Client<M> {
-    /// As [`Client::execute_once`] with an id of its own, but a rejected command waits for up to `limit`, and is
+    /// As [`Client::execute`], but a rejected command waits for up to `limit`, and is
     /// tried again when something changes that it has read. A rejection is returned only after that time.
     /// With [`Duration::MAX`] it waits for ever.
     ///
@@ -20,16 +20,15 @@ impl<M: StateMachine> Client<M> {
     /// If the future is dropped during an attempt, that may still be applied. So prefer `limit` to a timeout around it.
     ///
     /// # Errors
-    /// As [`Client::execute_once`].
+    /// As [`Client::execute`].
     pub async fn execute_waiting(
         &self,
         command: M::Command,
         limit: Duration,
     ) -> Result<Result<M::Response, M::Rejection>, Error> {
-        let machine = M::NAME;
-        let body =
-            encode::command::<M>(&command).map_err(|source| Error::Encode { machine, source })?;
-        let envelope = Envelope::new::<M>(wire::since::<M>(&command), &self.fences, &body);
+        let body = wire::body::<M>(&command)?;
+        let fences = self.fences();
+        let envelope = Envelope::new::<M>(wire::since::<M>(&command), &fences, &body);
         let encoded = envelope.to_bytes();
         let queues = &self.machine().queues;
         let clock = self.clock();
@@ -55,20 +54,15 @@ impl<M: StateMachine> Client<M> {
     }
 
     async fn attempt(&self, envelope: &Envelope<'_>) -> Result<Attempt, Error> {
-        let id = self.request_id();
-        let encode = |mode| Envelope { mode, id: Some(id), ..envelope.clone() }.to_bytes();
-        // A repeat is plain, so that its rejection is remembered and keeps out the first attempt.
-        let plain = encode(Mode::Plain);
-        let outcome = self.send_once(envelope.since, &encode(Mode::Waiting), &plain).await?;
+        let before = self.store().status().revision;
+        let outcome = self.deliver(Envelope { mode: Mode::Waiting, ..envelope.clone() }).await?;
         match outcome.kind() {
             Kind::Blocked => quorate_codec::from_slice(outcome.body())
                 .map(Attempt::Blocked)
                 .map_err(|error| Error::Answer { machine: M::NAME, source: error.into_serde() }),
-            Kind::Rejection => Ok(Attempt::Blocked(Blocked::by_anything(
-                &self.machine().keys,
-                id.created,
-                &outcome,
-            ))),
+            Kind::Rejection => {
+                Ok(Attempt::Blocked(Blocked::by_anything(&self.machine().keys, before, &outcome)))
+            }
             _ => Ok(Attempt::Ended(outcome)),
         }
     }

@@ -38,7 +38,7 @@ async fn a_request_keeps_its_answer_and_a_fenced_one_leaves_its_id_to_the_succes
         former.execute_once(applied, vec![order(1, "tea")]).await.unwrap().unwrap();
 
         let successor = shop.fenced(grant(&store, "2").await);
-        former.execute_once(applied, vec![order(1, "again")]).await.unwrap().unwrap();
+        former.execute_once(applied, vec![order(1, "tea")]).await.unwrap().unwrap();
         let late = former.execute_once(refused, vec![order(2, "late")]).await;
         assert!(matches!(late, Err(Error::Fenced { .. })), "{late:?}");
         successor.execute_once(refused, vec![order(2, "rice")]).await.unwrap().unwrap();

@@ -4,6 +4,7 @@
 
 mod bank;
 mod cluster;
+mod cluster_version;
 mod commands;
 mod determinism;
 mod divergence;
@@ -13,11 +14,13 @@ mod encryption;
 mod fences;
 mod inbox;
 mod leader;
+mod lost_answers;
 mod mirrors;
 mod open_tables;
 mod overload;
 mod reconcilers;
 mod releases;
+mod removals;
 mod replay;
 mod replication;
 mod shop;

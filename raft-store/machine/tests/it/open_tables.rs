@@ -98,7 +98,7 @@ async fn an_earlier_leader_keeps_new_fields_and_its_closed_tables() {
 }
 
 #[tokio::test]
-async fn a_swap_by_an_earlier_release_keeps_new_fields() {
+async fn an_earlier_release_drops_no_new_field_whoever_leads() {
     #[derive(PartialEq, Serialize, Deserialize)]
     struct Old {
         logins: u32,
@@ -112,11 +112,31 @@ async fn a_swap_by_an_earlier_release_keeps_new_fields() {
     const NEW: Table<u64, New> = Table::new("users");
 
     let store = memory();
-    let new = start(&store, OpenTables::new(|schema| schema.open(NEW))).await.table(NEW);
-    new.insert(&1, &New { logins: 1, banned: true }).await.unwrap();
-    let old = start(&store, OpenTables::new(|schema| schema.open(OLD))).await.table(OLD);
-    let swapped =
-        old.compare_and_swap(&1, Some(&Old { logins: 1 }), Some(&Old { logins: 2 })).await;
-    assert!(swapped.unwrap());
-    assert_eq!(new.get(&1).await.unwrap(), Some(New { logins: 2, banned: true }));
+    let mut machines = [(); 2].map(|()| quorate_machine::Machines::default());
+    machines[0].add(OpenTables::new(|schema| schema.open(OLD)));
+    machines[1].add(OpenTables::new(|schema| schema.open(NEW)));
+    for leading in &machines {
+        let leader = leading.in_memory(store.clone()).await.unwrap();
+        let [old, new] = machines.each_ref().map(|own| {
+            let client = own.client::<OpenTables>(
+                store.clone(),
+                leader.clone(),
+                &quorate_seams::Seams::system(),
+            );
+            client.unwrap().activation_timeout(std::time::Duration::ZERO)
+        });
+        let (old, new) = (old.table(OLD), new.table(NEW));
+        new.insert(&1, &New { logins: 1, banned: true }).await.unwrap();
+        let swapped =
+            old.compare_and_swap(&1, Some(&Old { logins: 1 }), Some(&Old { logins: 2 })).await;
+        for refusal in [swapped.unwrap_err(), old.insert(&1, &Old { logins: 2 }).await.unwrap_err()]
+        {
+            assert!(
+                refusal.is_transient() && refusal.to_string().contains("`banned`"),
+                "{refusal}"
+            );
+        }
+        assert_eq!(new.get(&1).await.unwrap(), Some(New { logins: 1, banned: true }));
+        assert!(old.remove(&1).await.unwrap());
+    }
 }

@@ -2,7 +2,7 @@
 
 use crate::bank::only;
 use crate::cluster::Cluster;
-use quorate_machine::{Client, State, StateMachine, Table};
+use quorate_machine::{Client, Schema, State, StateMachine, Table};
 use quorate_seams::Seams;
 use quorate_store::{MemoryStore, SharedStore};
 use serde::{Deserialize, Serialize};
@@ -30,6 +30,10 @@ impl StateMachine for Shop {
     type Response = Vec<String>;
     type Rejection = String;
     type Value = ();
+
+    fn schema(schema: &mut Schema<Self>) {
+        schema.reconciler(ORDERS);
+    }
 
     fn apply(&self, state: &mut State<'_>, writes: Vec<Write>) -> Result<Vec<String>, String> {
         let orders = state.table(ORDERS);

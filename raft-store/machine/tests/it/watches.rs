@@ -34,6 +34,7 @@ async fn watches_are_not_asked_at_the_start_and_an_index_follows_its_rows() {
             counter.fetch_add(1, Ordering::Relaxed);
             Vec::new()
         })
+        .ignore_removals()
         .start();
     let mut next = async |count| {
         let mut tenants = BTreeSet::new();

@@ -133,15 +133,24 @@ pub struct Restored {
 
 impl Restored {
     /// Records the time of the restore. With it, the member can join the other restored members
-    /// even if they have started without it, and have lost their majority since.
+    /// even if they have started without it, and have lost their majority since. The terms of the new
+    /// cluster begin at that time in milliseconds, and so above those of every earlier incarnation.
     ///
     /// # Errors
     /// The vote cannot be decoded.
     pub fn at(self, now: WallTime) -> Result<Self, io::Error> {
         let mut lineage = decode_lineage(self.vote.clone())?;
         lineage.since = Some(now.as_millis());
-        Ok(Self { last: self.last, vote: encode_vote_in(lineage, &decode_vote(self.vote)?) })
+        let vote = after_earlier_incarnations(decode_vote(self.vote)?, now);
+        Ok(Self { last: self.last, vote: encode_vote_in(lineage, &vote) })
     }
+}
+
+/// A vote in a term that no earlier incarnation has reached, since a cluster has less than one election in a millisecond.
+/// Applications use terms as fencing tokens.
+pub(crate) fn after_earlier_incarnations(vote: Vote, now: WallTime) -> Vote {
+    let term = u64::try_from(now.as_millis()).unwrap_or(0);
+    if term > vote.leader_id.term { Vote::new(term, vote.leader_id.voted_for) } else { vote }
 }
 
 /// Restores a backup into an empty state, as the state of a new cluster with these members.

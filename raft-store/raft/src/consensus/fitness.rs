@@ -60,6 +60,12 @@ impl Consensus {
         }
     }
 
+    /// From now on, this member campaigns only if no other is elected, and no leader hands over to it.
+    #[doc(hidden)]
+    pub fn stand_aside(&self) {
+        self.inner.node.peers.fitness.declines_lead.store(true, Ordering::Relaxed);
+    }
+
     /// Whether a follower would rather not lead, or this member cannot call it.
     #[doc(hidden)]
     #[must_use]

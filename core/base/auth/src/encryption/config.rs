@@ -34,7 +34,12 @@ impl Encryption {
         only(config, "", &["apiVersion", "kind", "resources"])?;
         let rules = list(config, "", "resources")?.iter().enumerate();
         let rules = rules.map(|(at, value)| rule(value, &format!("resources[{at}]")));
-        Ok(Self { rules: rules.collect::<Read<_>>()?, secrets: Vec::new(), chosen: None })
+        Ok(Self {
+            rules: rules.collect::<Read<_>>()?,
+            secrets: Vec::new(),
+            chosen: None,
+            application: None,
+        })
     }
 }
 

@@ -13,13 +13,11 @@ pub(super) struct Decoder<'a> {
     pub(super) rest: &'a [u8],
     /// The bits that are inverted: all within a [`super::Descending`], otherwise none.
     mask: u8,
-    /// What follows each field, if that is to be recorded.
-    pub(super) rests: Option<Vec<&'a [u8]>>,
 }
 
 impl<'a> Decoder<'a> {
     pub(super) fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes, mask: 0, rests: None }
+        Self { rest: bytes, mask: 0 }
     }
 
     fn peek<const N: usize>(&self) -> Result<[u8; N]> {
@@ -236,10 +234,6 @@ impl<'de> SeqAccess<'de> for Fields<'_, '_> {
             return Ok(None);
         }
         self.left -= 1;
-        let field = seed.deserialize(&mut *self.decoder)?;
-        if let Some(rests) = &mut self.decoder.rests {
-            rests.push(self.decoder.rest);
-        }
-        Ok(Some(field))
+        seed.deserialize(&mut *self.decoder).map(Some)
     }
 }

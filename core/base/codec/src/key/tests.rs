@@ -6,7 +6,8 @@ use proptest::test_runner::TestRunner;
 use std::cmp::Reverse;
 use std::time::{Duration, UNIX_EPOCH};
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, crate::Key, Serialize, Deserialize)]
+#[key(crate = "crate")]
 enum Owner {
     Nobody,
     User(i8),
@@ -35,6 +36,11 @@ fn bytes_sort_as_keys_do() {
     sorts_and_is_read_back((vec(Just(()), 0..2), vec(bytes(), 0..3)));
     sorts_and_is_read_back(vec(bytes().prop_map(Descending), 0..3).prop_map(Descending));
     sorts_and_is_read_back((0..3000_u64).prop_map(|it| UNIX_EPOCH + Duration::from_millis(it)));
+    sorts_and_is_read_back(any::<u128>().prop_map(uuid::Uuid::from_u128));
+    sorts_and_is_read_back(any::<(std::net::IpAddr, [i8; 2], Result<bool, u8>)>());
+    sorts_and_is_read_back(any::<std::net::SocketAddrV4>());
+    sorts_and_is_read_back(proptest::collection::btree_set(0..3_u8, 0..3));
+    sorts_and_is_read_back("[a/.]{0,3}".prop_map(|it| ByEncoding(std::path::PathBuf::from(it))));
     sorts_and_is_read_back(prop_oneof![
         Just(Owner::Nobody),
         any::<i8>().prop_map(Owner::User),
@@ -60,11 +66,29 @@ fn bytes_of_another_type_are_refused() {
 
 #[test]
 fn keys_that_would_not_sort_or_come_back_are_refused() {
-    #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-    struct Partial(u8, #[serde(skip)] u8);
+    #[derive(Clone, Debug, PartialEq, Eq, crate::Key, Deserialize)]
+    #[key(crate = "crate")]
+    #[serde(try_from = "String")]
+    struct Decimal(u32);
+
+    impl Serialize for Decimal {
+        fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+            serializer.serialize_str(&self.0.to_string())
+        }
+    }
+
+    impl TryFrom<String> for Decimal {
+        type Error = std::num::ParseIntError;
+
+        fn try_from(text: String) -> Result<Self, Self::Error> {
+            text.parse().map(Self)
+        }
+    }
 
     assert!(to_vec(&(1, Reverse(2))).unwrap_err().to_string().contains("Descending"));
-    assert_eq!(to_vec_checked(&Partial(1, 2)).unwrap_err().kind(), ErrorKind::Altered);
+    let refusal = to_vec_checked(&(1, vec![Some(Decimal(10))])).unwrap_err();
+    assert!(refusal.to_string().contains("ByEncoding"), "{refusal}");
+    assert_eq!(to_vec_checked(&ByEncoding(Decimal(10))).unwrap(), b"10\0");
 }
 
 #[test]

@@ -26,7 +26,7 @@ pub(super) enum Kind {
     Scalar(String),
     List(Shape),
     Enum(Vec<Variant>),
-    /// Any number of parts that could not be traced. Nothing follows it.
+    /// Any number of parts that the type does not describe. Nothing follows it.
     Unknown,
 }
 

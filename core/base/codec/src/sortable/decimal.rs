@@ -5,7 +5,8 @@ use crate::Descending;
 use serde::{Deserialize, Serialize};
 
 /// A number by its sign and its [`Magnitude`].
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, crate::Key, Serialize, Deserialize)]
+#[key(crate = "crate")]
 pub enum Number {
     Negative(Descending<Magnitude>),
     Zero,

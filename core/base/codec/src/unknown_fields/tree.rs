@@ -18,9 +18,6 @@ pub(super) enum Content<'a> {
     Map(Vec<(&'a [u8], Value<'a>)>),
 }
 
-/// By the address of a map, the entries to add to it.
-type Additions<'a> = BTreeMap<*const u8, Vec<(&'a [u8], &'a [u8])>>;
-
 impl<'a> Value<'a> {
     pub(super) fn parse(mut bytes: &'a [u8]) -> Option<Self> {
         Self::take(&mut bytes, MAX_DEPTH)
@@ -42,41 +39,35 @@ impl<'a> Value<'a> {
         bytes
     }
 
-    /// Its bytes, with more entries. Each is a map, as a slice of them, and a key and a value.
-    pub(super) fn with_entries(
-        &self,
-        entries: impl Iterator<Item = (&'a [u8], &'a [u8], &'a [u8])>,
-    ) -> Vec<u8> {
-        let mut additions = Additions::new();
-        for (map, key, value) in entries {
-            additions.entry(map.as_ptr()).or_default().push((key, value));
-        }
-        let mut bytes = Vec::new();
-        self.write(&additions, &mut bytes);
-        bytes
+    pub(super) fn is_nil(&self) -> bool {
+        self.bytes == [rmp::Marker::Null.to_u8()]
     }
 
-    fn write(&self, additions: &Additions<'_>, bytes: &mut Vec<u8>) {
-        let length = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+    /// An item, if this is a list.
+    pub(super) fn item(&self, at: usize) -> Option<&Self> {
         match &self.content {
-            Content::Scalar => bytes.extend_from_slice(self.bytes),
-            Content::List(items) => {
-                rmp::encode::write_array_len(bytes, length(items.len())).expect("a vector grows");
-                for item in items {
-                    item.write(additions, bytes);
-                }
-            }
+            Content::List(items) => items.get(at),
+            _ => None,
+        }
+    }
+
+    /// The entries, if this is a map.
+    pub(super) fn entries(&self) -> BTreeMap<&'a [u8], &Self> {
+        match &self.content {
+            Content::Map(entries) => entries.iter().map(|(key, value)| (*key, value)).collect(),
+            _ => BTreeMap::new(),
+        }
+    }
+
+    /// Visits the entries of all maps, at any depth.
+    pub(super) fn visit_fields(&self, visit: &mut dyn FnMut(&'a [u8], &Self)) {
+        match &self.content {
+            Content::Scalar => {}
+            Content::List(items) => items.iter().for_each(|item| item.visit_fields(visit)),
             Content::Map(entries) => {
-                let added = additions.get(&self.bytes.as_ptr()).map_or(&[][..], Vec::as_slice);
-                let count = length(entries.len() + added.len());
-                rmp::encode::write_map_len(bytes, count).expect("a vector grows");
-                for (key, value) in entries {
-                    bytes.extend_from_slice(key);
-                    value.write(additions, bytes);
-                }
-                for (key, value) in added {
-                    bytes.extend_from_slice(key);
-                    bytes.extend_from_slice(value);
+                for (name, value) in entries {
+                    visit(name, value);
+                    value.visit_fields(visit);
                 }
             }
         }
@@ -105,7 +96,8 @@ pub(super) fn text(key: &[u8]) -> &str {
 }
 
 /// Whether `new` plainly has every field of `old`. This is the usual case, and allocates nothing.
-pub(super) fn has_same_fields(mut old: &[u8], mut new: &[u8]) -> bool {
+#[must_use]
+pub fn has_same_fields(mut old: &[u8], mut new: &[u8]) -> bool {
     match_fields(&mut old, &mut new, MAX_DEPTH).is_some()
 }
 

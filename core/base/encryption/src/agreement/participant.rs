@@ -131,7 +131,10 @@ impl Participant {
         // While it is announced, the cluster takes up no key that it lacks, and its watch reports other changes.
         let has_stayed_announced =
             reading.lease.is_some() && reading.lease == presence.live_lease();
-        has_stayed_announced && !puts_below(txn, &reading.prefixes)
+        let covers_all = self.own.as_ref().is_some_and(|own| own.covers_application());
+        has_stayed_announced
+            && !puts_below(txn, &reading.prefixes)
+            && !(covers_all && puts_outside_runtime(txn))
     }
 
     /// Reads the record, and writes by it from now on.
@@ -209,6 +212,14 @@ fn puts_below(txn: &Txn, prefixes: &[String]) -> bool {
     txn.ops_of_both_branches().any(|op| match op {
         Op::Put(put) => prefixes.iter().any(|prefix| put.key.starts_with(prefix.as_bytes())),
         Op::Txn(nested) => puts_below(nested, prefixes),
+        _ => false,
+    })
+}
+
+fn puts_outside_runtime(txn: &Txn) -> bool {
+    txn.ops_of_both_branches().any(|op| match op {
+        Op::Put(put) => !put.key.starts_with(b"/quorate/"),
+        Op::Txn(nested) => puts_outside_runtime(nested),
         _ => false,
     })
 }

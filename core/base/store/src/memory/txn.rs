@@ -3,11 +3,9 @@
 use super::history::History;
 use super::lease::Leases;
 use crate::{
-    Compare, CompareOp, CompareTarget, Error, KeyRange, KeyValue, Op, OpResponse, PutOp,
-    RangeRequest, Txn, TxnResponse,
+    Compare, Error, KeyRange, KeyValue, Op, OpResponse, PutOp, RangeRequest, Txn, TxnResponse,
 };
 use quorate_types::LeaseId;
-use std::cmp::Ordering;
 
 /// A transaction whose branch has been chosen.
 struct Chosen<'a> {
@@ -107,26 +105,5 @@ fn latest(history: &History, put: &PutOp) -> Option<KeyValue> {
 /// A condition on a range holds if it holds for every key; a range without keys stands for one key
 /// whose every number is zero and which has no value.
 fn holds(history: &History, compare: &Compare) -> bool {
-    let mut found = history.latest(&compare.range).peekable();
-    if found.peek().is_none() {
-        let has_value = matches!(compare.target, CompareTarget::Value(_));
-        return !has_value && holds_for(compare, &KeyValue::default());
-    }
-    found.all(|kv| holds_for(compare, kv))
-}
-
-fn holds_for(compare: &Compare, kv: &KeyValue) -> bool {
-    let ordering = match &compare.target {
-        CompareTarget::Version(version) => kv.version.cmp(version),
-        CompareTarget::CreateRevision(revision) => kv.create_revision.cmp(revision),
-        CompareTarget::ModRevision(revision) => kv.mod_revision.cmp(revision),
-        CompareTarget::Value(value) => kv.value.cmp(value),
-        CompareTarget::Lease(lease) => kv.lease.cmp(lease),
-    };
-    match compare.op {
-        CompareOp::Equal => ordering == Ordering::Equal,
-        CompareOp::NotEqual => ordering != Ordering::Equal,
-        CompareOp::Greater => ordering == Ordering::Greater,
-        CompareOp::Less => ordering == Ordering::Less,
-    }
+    compare.holds_for(history.latest(&compare.range))
 }

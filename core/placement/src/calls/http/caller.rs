@@ -3,10 +3,10 @@
 use super::head::{self, RequestHead};
 use super::pieces::{self, Splitter};
 use super::{Body, grpc, tunnel};
+use crate::CallError;
 use crate::calls::route::{Peer, Target};
 use crate::calls::wire::{self, Fields, Kind, Reply, Request, Writer};
 use crate::signal::Signal;
-use crate::{CallError, TaskError};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, TryStreamExt};
@@ -14,8 +14,9 @@ use http::Response;
 use http_body::Body as _;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
-use quorate_seams::{entropy, spawn, spawn_detached, timeout};
+use quorate_seams::{Task, entropy, spawn, spawn_detached, timeout};
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -101,12 +102,28 @@ pub(super) async fn forward(
     let failure = futures::stream::once(failure).filter_map(async |error| Some(Err(error.ok()?)));
     let mut items = futures::stream::select(items, failure).boxed();
     let (parts, first) = receive_head(&mut items).await?;
-    let rest = items.map_err(move |error| {
-        let _uploading = &uploading;
-        TaskError::from(error)
-    });
+    let mut rest = Uploading(Some((items, uploading)));
+    let rest = futures::stream::poll_fn(move |cx| rest.poll_next(cx)).err_into();
     let body = grpc::end_with_status(&parts.headers, pieces::join(first, rest.boxed()));
     Ok(Response::from_parts(parts, body))
+}
+
+/// The rest of a response, and the upload of its request. If the response ends first, the exchange stays open until the
+/// upload has ended too.
+struct Uploading(Option<(Items, Task<()>)>);
+
+impl Uploading {
+    fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, CallError>>> {
+        self.0.as_mut().map_or(Poll::Ready(None), |(items, _)| items.poll_next_unpin(cx))
+    }
+}
+
+impl Drop for Uploading {
+    fn drop(&mut self) {
+        if let Some((items, upload)) = self.0.take().filter(|(_, upload)| !upload.is_finished()) {
+            drop(spawn_detached(upload.join().map(|_| drop(items))));
+        }
+    }
 }
 
 /// Otherwise a stream without an end would hold up the stop of this instance's server.

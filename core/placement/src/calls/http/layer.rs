@@ -215,7 +215,7 @@ impl Shared {
             let OwnerLayer { context, name, .. } = &self.layer;
             Ok(guarded(name, self.route(request)).await.unwrap_or_else(|error| {
                 let placement = &*context.name;
-                if error.is_transient() || error.kind() == CallErrorKind::NotFound {
+                if error.is_transient_if_idempotent() || error.kind() == CallErrorKind::NotFound {
                     tracing::debug!(placement, layer = name, error = %printable(&error), "a request has no response");
                 } else {
                     tracing::warn!(placement, layer = name, error = %printable(&error), "a request has no response");

@@ -44,8 +44,12 @@ impl Service {
         if let Some(upgrade) = upgrade {
             parts.extensions.insert(upgrade);
         }
-        let response = (self.inner)(Request::from_parts(parts, body));
-        admission.run(response.map_err(|error| CallError::of_handler(&error))).await
+        let respond = || {
+            (self.inner)(Request::from_parts(parts, body))
+                .map_err(|error| CallError::of_handler(&error))
+        };
+        let response = admission.run(respond).await?;
+        Ok(response.map(|body| body.carrying(admission.task_fence())))
     }
 
     /// Serves a request from another instance. The first reply begins with the head of the response.
@@ -83,6 +87,13 @@ impl Service {
             // Until the caller has read a long body and hangs up, its end may be in this process's buffers.
             if send(first, body, &replies).await? > 1 {
                 replies.closed().await;
+            }
+            // The handler may read the request's body after it has responded.
+            relayed.upgrade();
+            tokio::select! {
+                biased;
+                () = relayed.upload_ended() => {}
+                () = replies.closed() => {}
             }
             return Ok(Bytes::new());
         };

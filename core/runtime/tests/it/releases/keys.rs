@@ -1,23 +1,26 @@
 //! A table for each kind of key. A row is the position of its key in the stored order.
 
-use crate::caseless::caseless;
+use super::api::{ByEncoding, key_type};
+use super::caseless::caseless;
 use chrono::{DateTime, Utc};
 use quorate_runtime::{Descending, Index, Key, Table};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-enum Account {
-    Nobody,
-    User(u32),
-    Team { name: String, level: i8 },
+key_type! {
+    enum Account {
+        Nobody,
+        User(u32),
+        Team { name: String, level: i8 },
+    }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Shelf {
-    aisle: char,
-    slot: Option<u16>,
+key_type! {
+    struct Shelf {
+        aisle: char,
+        slot: Option<u16>,
+    }
 }
 
 /// Stored by the position of its variant, and ordered by its number.
@@ -28,9 +31,9 @@ pub(crate) enum Priority {
     Normal = 5,
 }
 
-const PRIORITIES: Table<Priority, usize> = Table::new("priorities");
-pub(crate) const BY_MOMENT: Index<Priority, usize, DateTime<Utc>> =
-    PRIORITIES.index("by-moment", |position| moments()[*position]);
+const PRIORITIES: Table<ByEncoding<Priority>, usize> = Table::new("priorities");
+pub(crate) const BY_MOMENT: Index<ByEncoding<Priority>, usize, ByEncoding<DateTime<Utc>>> =
+    PRIORITIES.index("by-moment", |position| ByEncoding(moments()[*position]));
 
 /// They are stored as text, in which the year 10000 comes first, and a fraction before its full second.
 pub(crate) fn moments() -> [DateTime<Utc>; 3] {
@@ -58,14 +61,20 @@ pub(crate) fn visit_tables(visitor: &mut impl Visitor) {
     visitor.visit(Table::new("wide"), vec![0, 1 << 64, u128::MAX]);
     visitor.visit(Table::new("tuples"), tuples.into());
     visitor.visit(Table::new("enums"), accounts);
-    visitor.visit(Table::new("paths"), paths.into());
+    visitor.visit(Table::new("paths"), paths.map(ByEncoding).into());
     visitor.visit(Table::new("structs"), shelves.into());
     visitor.visit(Table::new("bytes"), vec![vec![], vec![0_u8], vec![0, 0], vec![1], vec![255]]);
     visitor.visit(Table::new("times"), times.into());
     visitor.visit(Table::new("descending"), [5_i32, 0, -5].map(Descending).into());
     visitor.visit(Table::new("unit"), vec![()]);
-    visitor.visit(Table::new("chrono"), moments().into());
-    visitor.visit(PRIORITIES, vec![Priority::High, Priority::Low, Priority::Normal]);
+    visitor.visit(Table::new("chrono"), moments().map(ByEncoding).into());
+    visitor.visit(
+        PRIORITIES,
+        [Priority::High, Priority::Low, Priority::Normal].map(ByEncoding).into(),
+    );
     // Release 0.4.0 stores equal keys as two rows.
-    visitor.visit(Table::new("caseless"), ["Ops", "Zed", "ada", "ops"].map(caseless).into());
+    visitor.visit(
+        Table::new("caseless"),
+        ["Ops", "Zed", "ada", "ops"].map(caseless).map(ByEncoding).into(),
+    );
 }

@@ -2,6 +2,8 @@
 //! programs in `recorder` and the modules `caseless`, `keys`, `programs`, `shop` and `tail`. A change to what these store
 //! needs a new recording.
 
+mod api;
+mod caseless;
 mod contents;
 mod keys;
 #[cfg(feature = "workloads")]

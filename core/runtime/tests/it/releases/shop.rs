@@ -1,5 +1,6 @@
 //! The application whose data is recorded. It compiles with the releases and with today's code.
 
+use super::api::set_date;
 use super::keys::{BY_MOMENT, Visitor, visit_tables};
 use quorate_runtime::{
     Descending, Index, Instance, InstanceBuilder, Key, Migration, Placement, Policy, Schema,
@@ -86,7 +87,7 @@ impl StateMachine for Shop {
                 return Ok(id);
             }
             Command::Cancel(id) => state.table(ORDERS).delete(&id),
-            Command::ExpireAt(id, deadline) => state.timer(EXPIRY).set(&id, deadline),
+            Command::ExpireAt(id, deadline) => set_date(state, EXPIRY, id, deadline),
             Command::Deadline(id) => {
                 let deadline = state.timer(EXPIRY).get(&id).ok_or("no deadline")?;
                 return Ok(deadline.duration_since(UNIX_EPOCH).unwrap().as_secs());

@@ -152,7 +152,7 @@ impl<const VERSION: u32> StateMachine for Ledger<VERSION> {
     fn apply(&self, state: &mut State<'_>, command: Command) -> Result<(), ()> {
         match command {
             Command::Put(id, amount) => state.table(AMOUNTS).insert(&id, &amount),
-            Command::SetAlarm => state.timer(ALARM).set(&1, state.now()),
+            Command::SetAlarm => state.timer(ALARM).set_at(&1, state.now()),
             Command::Ring => panic!("the bell is broken"),
         }
         Ok(())

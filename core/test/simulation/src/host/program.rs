@@ -83,6 +83,7 @@ impl Program {
             .name(format!("host-{}", host.0))
             .address(address(host))
             .seeds((1..=cluster.plan.founders).map(Host).map(address))
+            .may_found(true)
             .zone(ZONES[(host.0 as usize - 1) % ZONES.len()])
             .voters(cluster.plan.voters)
             .replace_voter_after(cluster.plan.replace_voter_after)

@@ -31,7 +31,7 @@ class Project:
 
     def compose(self, *arguments: str, stdin: bytes = b"", codes: tuple[int, ...] = (0,)) -> str:
         options = ("--file", FILES / "compose.yaml", "--project-name", self._name)
-        environment = {**os.environ, "FOUNDER": "", **self.variables}
+        environment = {**os.environ, "MAY_FOUND": "", **self.variables}
         command = (PROGRAM, *options, *arguments)
         return output(*command, stdin=stdin, environment=environment, codes=codes)
 
@@ -94,7 +94,10 @@ def exercise(project: Project) -> None:
             balancer.drain(project.address(service))
         project.stop(services)
 
+    project.variables["MAY_FOUND"] = "true"
     start("abc")
+    del project.variables["MAY_FOUND"]
+    project.compose("up", "--wait")
     project.wait_until_settled("abc")
 
     with client.writing("compose, rollout"):

@@ -2,11 +2,13 @@
 
 from deployments.kubernetes import started
 from harness.network import Network
+from support.waiting import eventually
 
 
 def run(network: Network) -> None:
     with started(network) as kubernetes:
         kubernetes.apply("statefulset.yaml")
+        eventually(lambda: kubernetes.kubectl("exec", "sharded-0", "--", "sharded", "found"))
         kubernetes.wait_until_settled(3, release=1)
         client = kubernetes.client()
         kubernetes.roll_and_scale("statefulset", client)

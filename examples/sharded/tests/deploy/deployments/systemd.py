@@ -57,6 +57,9 @@ def run(network: Network) -> None:
     check(alone.hook.wait(LIMIT) != 0, "the start to fail if the instance dies before it is ready")
 
     services = [Service(machine, shared) for machine in machines]
+    variables = [f"{name}={value}" for name, value in shared.items()]
+    found = ("env", *variables, "/usr/local/bin/sharded", "found", f"{machines[0].address}:7400")
+    eventually(lambda: check(machines[0].run(*found).ok, "the seeds to found the cluster"))
     equal([service.hook.wait(LIMIT) for service in services], [0, 0, 0])
     for service in services:
         service.main.terminate()

@@ -44,6 +44,8 @@ pub(super) struct Driver {
     /// When the cluster was last known to have a leader.
     leader_reported: Option<Monotonic>,
     next_log: Monotonic,
+    /// Since when a caller waits for the cluster to be founded.
+    asked_since: Option<Monotonic>,
 }
 
 impl Driver {
@@ -62,6 +64,7 @@ impl Driver {
             remote: None,
             last_contact: now,
             leader_reported: None,
+            asked_since: None,
             next_log: now + 5 * context.interval(),
             context,
         }

@@ -3,6 +3,8 @@
 //! The instances that answer at the seeds are the founders. Once all seeds answer, each founder durably promises to found
 //! a cluster with exactly these. A founder that sees the same promise at all seeds enters that cluster for good.
 //!
+//! A founder promises only if it is permitted to, or if it sees that a promise includes it. So the permission spreads from any seed.
+//!
 //! A promise can be replaced, or a disk that is lost in between would block the others forever. But the new promise
 //! includes every founder of the old one, except those at whose seed another instance answers now. So if any founder has
 //! entered the old cluster and still has its disk, the new one needs its promise, and never gets it.
@@ -32,6 +34,12 @@ pub(super) enum Obstacle {
     OtherFounder(InstanceId),
     #[error("no cluster is found, and founding one takes all seeds: {0}")]
     Unanswered(String),
+    #[error(
+        "no cluster is found. If this is the first start, run the command `found` (or `Instance::found`) with the address of \
+         any seed, or set `may_found` (QUORATE_MAY_FOUND) for this start. If there was a cluster, its seeds have lost their \
+         data: give them their volumes back, or restore a backup"
+    )]
+    NotPermitted,
     #[error("this instance is not one of the seeds, which have not founded the cluster yet")]
     NotASeed,
     #[error(
@@ -87,6 +95,18 @@ impl Obstacle {
             Self::Promised(_) => Some("Otherwise stop all seeds, and empty their directories"),
             _ => None,
         }
+    }
+}
+
+/// Fails if the seeds could found a cluster, but nobody has permitted that.
+pub(super) fn check_permission(state: &State, answers: &Answers) -> Result<(), Obstacle> {
+    check_no_cluster(state, answers)?;
+    founders(state.id, answers)?;
+    let mut promises = answered(answers).map(|(_, it)| &it.founders).chain([&state.founders]);
+    if promises.any(|it| it.0.contains_key(&state.id)) {
+        Ok(())
+    } else {
+        Err(Obstacle::NotPermitted)
     }
 }
 

@@ -30,6 +30,8 @@ pub struct AutopilotSettings {
     pub dns: Option<String>,
     /// The instance that founds the cluster alone, in place of the seeds.
     pub founder: Option<InstanceId>,
+    /// Whether the seeds may found a cluster without the explicit step. On loopback they always may.
+    pub may_found: bool,
     /// Its failure domain. Voters are spread over zones.
     pub zone: String,
     /// Whether it may be chosen as a voter. The default is true.
@@ -69,6 +71,7 @@ impl AutopilotSettings {
             seeds: Vec::new(),
             dns: None,
             founder: None,
+            may_found: false,
             zone: String::new(),
             may_vote: true,
             defers_vote: false,
@@ -109,6 +112,11 @@ impl AutopilotSettings {
     #[must_use]
     pub fn wanted_standbys(&self) -> usize {
         self.standbys.unwrap_or(MIN_STANDBYS.max(self.voters.count / 2 + 1))
+    }
+
+    /// Whether the seeds need no explicit step.
+    pub(super) fn founds_unasked(&self) -> bool {
+        self.may_found || self.seeds.iter().chain([&self.address]).all(|it| is_loopback(it))
     }
 
     pub(super) fn listen_address(&self) -> String {

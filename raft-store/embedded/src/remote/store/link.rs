@@ -8,6 +8,7 @@ use crate::remote::{CallError, CallErrorKind, Replies, SharedNetwork};
 use bytes::Bytes;
 use futures::StreamExt;
 use prost::Message;
+use quorate_machine::unstable::CLUSTER_VERSION;
 use quorate_seams::{Seams, timeout};
 use quorate_store::{Certainty, Error, Status};
 use quorate_types::{MemberId, Revision, Term};
@@ -125,9 +126,15 @@ impl Link {
     }
 
     fn encode_seen(&self, call: Call, seen: i64) -> Bytes {
-        Request { lineage: self.lineage.into(), seen, call: Some(call), origin: self.origin }
-            .encode_to_vec()
-            .into()
+        Request {
+            lineage: self.lineage.into(),
+            seen,
+            call: Some(call),
+            origin: self.origin,
+            version: CLUSTER_VERSION,
+        }
+        .encode_to_vec()
+        .into()
     }
 
     /// The answer, and the revision of the member that has sent it.

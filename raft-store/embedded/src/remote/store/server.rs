@@ -9,6 +9,7 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryFutureExt, TryStreamExt};
 use prost::Message;
 use quorate_machine::Proposer;
+use quorate_machine::unstable::CLUSTER_VERSION;
 use quorate_member::MemberStore;
 use quorate_mvcc::{Command, Outcome, Reply};
 use quorate_seams::sync::Mutex;
@@ -54,13 +55,23 @@ struct Server {
 
 impl Server {
     async fn serve(self: Arc<Self>, request: Bytes) -> Result<Answers, Error> {
-        let Request { lineage, seen, call, origin } = Request::decode(request).map_err(invalid)?;
+        let Request { lineage, seen, call, origin, version } =
+            Request::decode(request).map_err(invalid)?;
         if Lineage::from(lineage) != self.lineage {
             return Ok(only(Answer::OtherLineage(self.lineage.into())));
         }
         let call =
             call.ok_or_else(|| invalid("the voter does not know this request: upgrade it"))?;
         let member = &self.member;
+        // Reads pass, so that an instance can find out that it is too old, and stop.
+        if matches!(call, Call::Command(_))
+            && version < CLUSTER_VERSION
+            && u32::from(member.cluster_version()) >= CLUSTER_VERSION
+        {
+            return Err(invalid(format!(
+                "the cluster has reached version {CLUSTER_VERSION}, and refuses programs of Quorate 0.5: upgrade this program"
+            )));
+        }
         // A caller that comes from another member must not go back in time.
         if member.revision().0 < seen && !matches!(call, Call::Poll(_) | Call::KeepAlive(_)) {
             member.consensus().read_barrier().await.map_err(|error| {

@@ -24,7 +24,8 @@ trait Numbered: Key {
 
 macro_rules! types {
     ($($item:item)*) => { $(
-        #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        #[derive(Clone, Debug, PartialEq, Eq, Key, Serialize, Deserialize)]
+        #[key(crate = "quorate_codec")]
         $item
     )* };
 }
@@ -114,7 +115,9 @@ impl<K: Numbered> StateMachine for Release<K> {
         match command {
             Command::Put(Place::Table, _) => state.table(Self::TABLE).insert(&key, &number),
             Command::Put(Place::Index, _) => state.table(INDEXED).insert(&number, &number),
-            Command::Put(Place::Timer, _) => state.timer(Self::TIMER).set(&key, deadline(number)),
+            Command::Put(Place::Timer, _) => {
+                state.timer(Self::TIMER).set_at(&key, deadline(number))
+            }
             Command::Delete(Place::Table, _) => state.table(Self::TABLE).delete(&key),
             Command::Delete(Place::Index, _) => state.table(INDEXED).delete(&number),
             Command::Delete(Place::Timer, _) => _ = state.timer(Self::TIMER).cancel(&key),

@@ -33,7 +33,8 @@ pub(super) struct Job {
     pub(super) tags: Vec<u8>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, quorate_codec::Key, Serialize, Deserialize)]
+#[key(crate = "quorate_codec")]
 pub(super) enum Alarm {
     PanicsWithoutJobs,
     Rejected,
@@ -109,7 +110,7 @@ fn apply(state: &mut State<'_, usize>, command: Command) -> Answer {
         }
         Command::Put(key) => state.put(&key, &key.len()),
         Command::Set(alarms, delay) => {
-            alarms.iter().for_each(|alarm| state.timer(ALARM).set(alarm, state.now() + delay));
+            alarms.iter().for_each(|alarm| state.timer(ALARM).set_after(alarm, delay));
         }
         Command::Cancel(alarm) => assert!(state.timer(ALARM).cancel(&alarm)),
         Command::Ring(alarm) => return ring(state, alarm),
@@ -130,7 +131,7 @@ fn ring(state: &mut State<'_, usize>, alarm: Alarm) -> Answer {
         Alarm::PanicsWithoutJobs => assert!(state.table(JOBS).iter().next().is_some(), "no jobs"),
         Alarm::Rejected => return Err(state.now()),
         Alarm::Writes(keys) => (0..keys).for_each(|key| state.put(&format!("{keys}/{key}"), &0)),
-        Alarm::Hourly => state.timer(ALARM).set(&alarm, state.now() + Duration::from_hours(1)),
+        Alarm::Hourly => state.timer(ALARM).set_after(&alarm, Duration::from_hours(1)),
         Alarm::Plain(_) => {}
     }
     Ok(None)

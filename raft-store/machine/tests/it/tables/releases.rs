@@ -1,4 +1,4 @@
-//! A second release with other types: its keys, its fields, and a trial of its migrations.
+//! A second release with other types: its keys, and a trial of its migrations.
 
 use crate::bank::only;
 use crate::cluster::{Cluster, TIMEOUT};
@@ -10,14 +10,13 @@ use quorate_machine::{
 use quorate_seams::Seams;
 use quorate_store::{MemoryStore, RangeRequest, SharedStore, Txn};
 use quorate_test_support::soon;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
 /// A release that consists of two functions. Its commands are numbers.
-trait Parts: Send + Sync + 'static {
+pub(super) trait Parts: Send + Sync + 'static {
     const VERSION: u32 = 1;
 
     fn schema<M: StateMachine<Value = ()>>(_: &mut Schema<M>) {}
@@ -25,9 +24,9 @@ trait Parts: Send + Sync + 'static {
     fn apply(state: &mut State<'_>, number: u8);
 }
 
-struct App<P>(PhantomData<P>);
+pub(super) struct App<P>(PhantomData<P>);
 
-fn app<P>() -> App<P> {
+pub(super) fn app<P>() -> App<P> {
     App(PhantomData)
 }
 
@@ -53,13 +52,13 @@ impl<P: Parts> StateMachine for App<P> {
     }
 }
 
-async fn start<P: Parts>(store: &SharedStore) -> Result<Client<App<P>>, Error> {
+pub(super) async fn start<P: Parts>(store: &SharedStore) -> Result<Client<App<P>>, Error> {
     let machines: Machines = only(app::<P>());
     let proposer = machines.in_memory(store.clone()).await?;
     machines.client(store.clone(), proposer, &Seams::system())
 }
 
-fn new_store() -> SharedStore {
+pub(super) fn new_store() -> SharedStore {
     MemoryStore::new(Seams::system().clock)
 }
 
@@ -128,7 +127,8 @@ async fn a_member_that_declares_other_keys_is_refused_before_it_publishes_its_ve
 
 macro_rules! statuses {
     ($($name:ident { $($variant:ident),* })*) => { $(
-        #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        #[derive(Clone, Debug, PartialEq, Eq, Key, Serialize, Deserialize)]
+        #[key(crate = "quorate_codec")]
         enum $name { $($variant),* }
     )* };
 }
@@ -231,90 +231,6 @@ fn check_upgrade_passes_a_variant_at_the_end_and_finds_one_that_has_moved() {
     let old = app::<Jobs<Status>>;
     Determinism::new(app::<Jobs<Appended>>).check_upgrade(old(), [0, 1], [2]).unwrap();
     Determinism::new(app::<Jobs<Inserted>>).check_upgrade(old(), [0, 1], [2]).unwrap_err();
-}
-
-#[derive(Serialize, Deserialize)]
-struct User {
-    logins: u8,
-}
-
-fn users<V: Serialize + DeserializeOwned>() -> Table<u8, V> {
-    Table::new("users")
-}
-
-/// A later release, whose users have more fields.
-struct Bans;
-
-impl Parts for Bans {
-    fn apply(state: &mut State<'_>, _: u8) {
-        state
-            .table(users::<Value>())
-            .insert(&1, &json!({ "logins": 0, "is_banned": true, "fax": 1 }));
-    }
-}
-
-/// Counts a login, each time in another way.
-struct Logins;
-
-impl Parts for Logins {
-    fn schema<M: StateMachine<Value = ()>>(schema: &mut Schema<M>) {
-        schema.removed_fields(users::<User>(), ["fax"]);
-    }
-
-    fn apply(state: &mut State<'_>, way: u8) {
-        let users = state.table(users::<User>());
-        let logins = match way {
-            0 => users.get(&1).unwrap().logins,
-            1 => users.iter().next().unwrap().1.logins,
-            2 => users.remove(&1).unwrap().logins,
-            3 => 0,
-            _ => users.get(&1).inspect(|_| users.delete(&1)).unwrap().logins,
-        };
-        users.insert(&1, &User { logins: 9 });
-        users.insert(&1, &User { logins: logins + 1 });
-    }
-}
-
-#[test]
-fn a_row_that_is_read_and_rewritten_keeps_the_fields_of_a_later_release() {
-    for way in 0..5 {
-        let mut later = Harness::new(app::<Bans>());
-        later.execute(0).unwrap().unwrap();
-        let mut earlier = later.upgrade(app::<Logins>());
-        earlier.execute(way).unwrap().unwrap();
-        let expected = if way < 3 {
-            json!({ "logins": 1, "is_banned": true })
-        } else {
-            json!({ "logins": 1 })
-        };
-        assert_eq!(earlier.upgrade(app::<Bans>()).row(users(), &1), Some(expected), "{way}");
-    }
-}
-
-#[test]
-fn a_value_of_the_map_keeps_them_too() {
-    struct Later;
-    struct Earlier;
-
-    impl Parts for Later {
-        fn apply(state: &mut State<'_>, _: u8) {
-            state.table(Table::map()).insert("ada", &json!({ "logins": 0, "is_banned": true }));
-        }
-    }
-
-    impl Parts for Earlier {
-        fn apply(state: &mut State<'_>, _: u8) {
-            let users = state.table(Table::<String, User>::map());
-            users.insert("ada", &User { logins: users.get("ada").unwrap().logins + 1 });
-        }
-    }
-
-    let mut later = Harness::new(app::<Later>());
-    later.execute(0).unwrap().unwrap();
-    let mut earlier = later.upgrade(app::<Earlier>());
-    earlier.execute(0).unwrap().unwrap();
-    let stored = earlier.upgrade(app::<Later>()).row(Table::map(), "ada");
-    assert_eq!(stored, Some(json!({ "logins": 1, "is_banned": true })));
 }
 
 const PRICES: Table<u16, u8> = Table::new("prices");

@@ -137,14 +137,16 @@ impl StateMachine for Calendar {
 
     fn apply(&self, state: &mut State<'_>, command: Self::Command) -> Result<(), ()> {
         if let Some((key, date)) = command {
-            state.timer(DATE).set(&key, date);
+            // Reading the time does not make a delay of a date.
+            assert!(state.now() > UNIX_EPOCH);
+            state.timer(DATE).set_at(&key, date);
         }
         Ok(())
     }
 }
 
 #[test]
-fn a_date_stays_unless_it_is_near_the_wrong_time() {
+fn a_reset_moves_no_date() {
     let mut calendar = Harness::new(Calendar);
     let start = calendar.now();
     let date =
@@ -155,10 +157,11 @@ fn a_date_stays_unless_it_is_near_the_wrong_time() {
     calendar.advance(SECOND).unwrap();
     assert_eq!(date(&calendar, 0), None, "it was in the past, and stays due");
 
-    calendar.execute(Some((1, calendar.now() + HOUR))).unwrap().unwrap();
+    let near_the_wrong_time = calendar.now() + HOUR;
+    calendar.execute(Some((1, near_the_wrong_time))).unwrap().unwrap();
     calendar.execute(Some((2, start + 365 * DAY))).unwrap().unwrap();
     calendar.reset_time().unwrap();
-    assert_eq!(date(&calendar, 1), Some(start + SECOND + HOUR));
+    assert_eq!(date(&calendar, 1), Some(near_the_wrong_time));
     assert_eq!(date(&calendar, 2), Some(start + 365 * DAY));
 }
 

@@ -117,7 +117,9 @@ impl Monitor {
             state_wait,
             unreachable: unreachable(node),
             is_clock_off,
-            stands_aside: is_unfit || now < self.cooldown_ends,
+            stands_aside: is_unfit
+                || now < self.cooldown_ends
+                || node.peers.fitness.declines_lead.load(Ordering::Relaxed),
             uptime: now - self.started,
         }
     }

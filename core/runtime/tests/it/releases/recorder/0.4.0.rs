@@ -2,6 +2,7 @@
 
 #![allow(dead_code, clippy::unwrap_used, reason = "it shares modules with tests")]
 
+mod api;
 mod caseless;
 mod fill;
 mod keys;

@@ -10,10 +10,13 @@ use futures::future::join_all;
 use quorate_seams::bug;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// For how many intervals a new instance listens before it promises or founds. This never permits founding; it only lets
 /// a cluster whose seeds have all lost their disks prevent it.
 const LISTEN_INTERVALS: u32 = 3;
+/// How long the explicit step waits for the other seeds.
+const SEEDS_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Driver {
     pub(super) async fn read_greetings(&mut self) -> Result<(), Error> {
@@ -94,8 +97,16 @@ impl Driver {
             return Ok(());
         }
         context.founding_requests.lock().retain(|caller| !caller.is_closed());
-        let is_told =
-            context.own.founder == Some(context.id) || !context.founding_requests.lock().is_empty();
+        let is_asked = !context.founding_requests.lock().is_empty();
+        if !is_asked {
+            self.asked_since = None;
+        }
+        let asked_for = is_asked.then(|| {
+            context.clock().now() - *self.asked_since.get_or_insert(context.clock().now())
+        });
+        let is_alone =
+            context.own.founder == Some(context.id) || is_asked && context.own.seeds.is_empty();
+        let is_told = is_asked || is_alone;
         if is_told {
             context.search().await;
         }
@@ -109,8 +120,12 @@ impl Driver {
         }
         let next = match context.own.founder {
             Some(other) if other != context.id => Err(Obstacle::OtherFounder(other)),
-            _ if is_told => founding::alone(&context.state(), &answers),
-            _ => founding::with_seeds(&context.state(), &answers),
+            _ if is_alone => founding::alone(&context.state(), &answers),
+            _ if is_asked || context.own.founds_unasked() => {
+                founding::with_seeds(&context.state(), &answers)
+            }
+            _ => founding::check_permission(&context.state(), &answers)
+                .and_then(|()| founding::with_seeds(&context.state(), &answers)),
         };
         match next {
             Ok(next) => {
@@ -118,20 +133,23 @@ impl Driver {
                 context.wake_driver.notify_one();
                 if let Some(lineage) = context.lineage() {
                     tracing::info!("founded the cluster {:x}", lineage.cluster.0);
-                    if context.own.founder.is_none() && !context.own.seeds.is_empty() {
-                        tracing::info!(
-                            "set `founder` to {} on all seeds, so that they found no second cluster if all lose their disks",
-                            context.id
-                        );
-                    }
                 }
                 self.start_member().await?;
             }
-            Err(obstacle) if is_told => {
-                self.answer_founding_requests(&Err(obstacle.to_string()));
+            Err(obstacle) => {
+                // The other seeds may still be starting, or the cluster is being founded through one of them.
+                let is_early = !is_alone
+                    && matches!(
+                        obstacle,
+                        Obstacle::Unanswered(_)
+                            | Obstacle::NotPromised(_)
+                            | Obstacle::ClusterExists(_)
+                    );
+                if asked_for.is_some_and(|time| !is_early || time >= SEEDS_TIMEOUT) {
+                    self.answer_founding_requests(&Err(obstacle.to_string()));
+                }
                 self.log_obstacle(&obstacle);
             }
-            Err(obstacle) => self.log_obstacle(&obstacle),
         }
         Ok(())
     }

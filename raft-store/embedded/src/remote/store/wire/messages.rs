@@ -15,6 +15,9 @@ pub(crate) struct Request {
     /// A random number of the caller, by which the leader gives it its share during an overload.
     #[prost(fixed64, tag = "20")]
     pub(crate) origin: u64,
+    /// The newest cluster version that the caller supports. Release 0.5 sends none.
+    #[prost(uint32, tag = "21")]
+    pub(crate) version: u32,
 }
 
 #[derive(Clone, PartialEq, Oneof)]

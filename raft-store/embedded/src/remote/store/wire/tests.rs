@@ -8,8 +8,14 @@ use prost::Message;
 use quorate_store::KeyRange;
 
 fn request(call: Call) -> Vec<u8> {
-    Request { lineage: Lineage::new(ClusterId(7), 2).into(), seen: 5, call: Some(call), origin: 0 }
-        .encode_to_vec()
+    Request {
+        lineage: Lineage::new(ClusterId(7), 2).into(),
+        seen: 5,
+        call: Some(call),
+        origin: 0,
+        version: 0,
+    }
+    .encode_to_vec()
 }
 
 fn response(answer: Answer) -> Vec<u8> {

@@ -1,0 +1,157 @@
+//! The machine's side of sessions: the last command of each sender.
+
+use super::Sequence;
+use super::senders::SESSION_LENGTH;
+use crate::apply::{Effects, Registered};
+use crate::keys::Keys;
+use crate::large_answers::{self, fit_one_command};
+use crate::source::{Source, Writes};
+use crate::span::{Direction, join, prefixed};
+use crate::time::Timestamp;
+use crate::wire::{Kind, Outcome};
+use bytes::{Buf, Bytes};
+use quorate_types::limits::MAX_TXN_OPS;
+use std::cmp::Ordering;
+use std::time::Duration;
+
+/// How long a record is kept. The margin is for the clocks of different leaders.
+pub(super) const RETENTION: Duration = SESSION_LENGTH.saturating_mul(3);
+/// A command looks for expired records if it adds a record, or if its number is a multiple of this.
+const EXPIRY_INTERVAL: u64 = 64;
+/// The most records that one command removes.
+const MAX_EXPIRED: usize = 128;
+
+/// What a machine knows of one sender.
+pub(crate) struct Records<'a> {
+    source: &'a dyn Source,
+    keys: &'a Keys,
+    sequence: Sequence,
+    key: Bytes,
+    last: Option<Record>,
+}
+
+struct Record {
+    number: u64,
+    written: Timestamp,
+    /// [`Kind::Forgotten`] stands for a large answer, which has a key of its own for as long as there is room.
+    outcome: Outcome,
+}
+
+impl<'a> Records<'a> {
+    pub(crate) fn read(source: &'a dyn Source, keys: &'a Keys, sequence: Sequence) -> Self {
+        let Sequence { session, sender, .. } = sequence;
+        let parts: [&[u8]; 4] = [
+            &keys.sessions,
+            &session.created.to_be_bytes(),
+            &session.random.to_be_bytes(),
+            &sender.to_be_bytes(),
+        ];
+        let key = Bytes::from(parts.concat());
+        Self { source, keys, sequence, last: source.get(&key).and_then(Record::decode), key }
+    }
+
+    /// The outcome of the attempt, unless the command has to run.
+    pub(crate) fn outcome(&self) -> Option<Outcome> {
+        let Some(last) = &self.last else {
+            let min_created = self.min_created();
+            let expired = || Outcome::new(Kind::Expired, min_created.to_be_bytes());
+            return (self.sequence.session.created < min_created).then(expired);
+        };
+        match self.sequence.number.cmp(&last.number) {
+            Ordering::Greater => None,
+            Ordering::Equal => {
+                let large =
+                    self.large_answer(&self.key, last).and_then(|key| self.source.get(&key));
+                Some(large.map_or_else(|| last.outcome.clone(), Outcome))
+            }
+            // The sender has gone on, so nobody waits for this command.
+            Ordering::Less => Some(Outcome::new(Kind::Forgotten, "")),
+        }
+    }
+
+    /// Adds the record of a command that has run to its effects, if it needs one.
+    pub(crate) fn record(&self, machine: &Registered, Effects { outcome, writes }: &mut Effects) {
+        let is_needed = if self.sequence.is_repetition {
+            // An attempt that is still on its way has the same fence, which never holds again.
+            outcome.kind() != Kind::Fenced
+        } else {
+            writes.keys().any(|key| !self.keys.is_bookkeeping(key))
+        };
+        if !is_needed {
+            return;
+        }
+        let window = machine.remembered_requests;
+        let has_room = fit_one_command(writes);
+        let is_large = !has_room || large_answers::is_large(self.source, outcome, window);
+        let record = Record {
+            number: self.sequence.number,
+            written: self.source.wall_time().unwrap_or_default().into(),
+            outcome: if is_large { Outcome::new(Kind::Forgotten, "") } else { outcome.clone() },
+        };
+        if has_room && writes.len() < MAX_TXN_OPS / 2 {
+            if let Some(key) =
+                self.last.as_ref().and_then(|last| self.large_answer(&self.key, last))
+            {
+                writes.insert(key, None);
+            }
+            if self.last.is_none() || record.number.is_multiple_of(EXPIRY_INTERVAL) {
+                self.expire(record.written, writes);
+            }
+        }
+        writes.insert(self.key.clone(), Some(record.encode()));
+        if let Some(key) = self.large_answer(&self.key, &record) {
+            large_answers::keep(self.source, &self.keys.root, key, outcome, window, writes);
+        }
+    }
+
+    /// Removes the oldest records that have expired. A record from a clock that was far ahead counts as expired, too.
+    fn expire(&self, now: Timestamp, writes: &mut Writes) {
+        let oldest = |limit| {
+            let all = prefixed(self.keys.sessions.clone());
+            let found = self.source.scan(&all, Direction::Ascending, limit).into_iter();
+            let records = found.filter_map(|(key, value)| Some((key, Record::decode(value)?)));
+            records.take_while(|(_, it)| (now - it.written).max(it.written - now) > RETENTION)
+        };
+        if oldest(1).next().is_none() {
+            return;
+        }
+        let mut min_created = self.min_created();
+        for (key, record) in oldest(MAX_EXPIRED) {
+            let created = (&key[self.keys.sessions.len()..]).try_get_u64().unwrap_or(0);
+            min_created = min_created.max(created.saturating_add(1));
+            writes.extend(self.large_answer(&key, &record).map(|answer| (answer, None)));
+            writes.insert(key, None);
+        }
+        writes.insert(
+            self.keys.expired_sessions.clone(),
+            Some(min_created.to_be_bytes().to_vec().into()),
+        );
+    }
+
+    fn min_created(&self) -> u64 {
+        let stored = self.source.get(&self.keys.expired_sessions);
+        stored.and_then(|mut bytes| bytes.try_get_u64().ok()).unwrap_or(0)
+    }
+
+    /// The key of a record's answer, if that is large.
+    fn large_answer(&self, key: &[u8], record: &Record) -> Option<Bytes> {
+        (record.outcome.kind() == Kind::Forgotten).then(|| {
+            let prefix = format!("{}requests/answers/", self.keys.root);
+            join(
+                &join(prefix.as_bytes(), &key[self.keys.sessions.len()..]),
+                &record.number.to_be_bytes(),
+            )
+        })
+    }
+}
+
+impl Record {
+    fn encode(&self) -> Bytes {
+        [&self.number.to_be_bytes()[..], &self.written.to_bytes(), &self.outcome.0].concat().into()
+    }
+
+    fn decode(mut bytes: Bytes) -> Option<Self> {
+        let number = bytes.try_get_u64().ok()?;
+        Some(Self { number, written: Timestamp::take(&mut bytes)?, outcome: Outcome(bytes) })
+    }
+}
