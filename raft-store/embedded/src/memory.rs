@@ -47,6 +47,12 @@ impl MemoryLauncher {
             machines,
         }
     }
+
+    /// Tells the store from the others in this process.
+    #[must_use]
+    pub fn store_id(&self) -> usize {
+        Arc::as_ptr(&self.group).addr()
+    }
 }
 
 #[async_impl]

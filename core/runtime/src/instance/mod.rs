@@ -216,8 +216,7 @@ impl Instance {
         if cluster_id.0 != 0 {
             return *cluster_id;
         }
-        let address =
-            memory.as_ref().map_or(Arc::as_ptr(&self.shared).addr(), |it| Arc::as_ptr(it).addr());
+        let address = memory.as_ref().map_or(Arc::as_ptr(&self.shared).addr(), |it| it.store_id());
         ClusterId(address as u64)
     }
 

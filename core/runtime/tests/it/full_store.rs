@@ -164,18 +164,21 @@ async fn answers_do_not_fill_the_store_and_their_ids_stay() {
     stream::iter(0..5000).for_each_concurrent(32, fill).await;
 
     assert!(has_room(&instance.machine().unwrap(), Command::Add(String::new())).await);
-    assert!(matches!(send(0, String::new()).await, Err(Error::Forgotten { .. })));
-    assert_eq!(send(4999, String::new()).await.unwrap(), Ok(noise(4999, 4000)));
+    assert!(matches!(send(0, noise(0, 4000)).await, Err(Error::Forgotten { .. })));
+    assert_eq!(send(4999, noise(4999, 4000)).await.unwrap(), Ok(noise(4999, 4000)));
 }
 
-#[tokio::test]
-async fn a_machine_sets_how_many_requests_it_remembers() {
+#[tokio::test(start_paused = true)]
+async fn a_machine_sets_how_many_old_requests_it_remembers() {
     let instance = quorate_runtime::Instance::in_memory().machine(Echo::<2>).start().await.unwrap();
     let echo = instance.machine::<Echo<2>>().unwrap();
-    for (key, text, answer) in
-        [("a", "1", "1"), ("b", "2", "2"), ("a", "3", "1"), ("c", "4", "4"), ("a", "5", "5")]
-    {
-        let answered = echo.execute_once(echo.idempotency_key(key), text.to_owned()).await;
-        assert_eq!(answered.unwrap().unwrap(), answer);
+    let send =
+        async |key, text: &str| echo.execute_once(echo.idempotency_key(key), text.to_owned()).await;
+    for key in ["a", "b"] {
+        assert_eq!(send(key, "1").await.unwrap().unwrap(), "1");
     }
+    tokio::time::sleep(std::time::Duration::from_hours(2)).await;
+    assert!(send("a", "2").await.unwrap_err().is_invalid_input());
+    send("c", "1").await.unwrap().unwrap();
+    assert_eq!(send("a", "2").await.unwrap().unwrap(), "2");
 }

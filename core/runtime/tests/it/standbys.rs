@@ -68,7 +68,7 @@ impl<const VERSION: u32> StateMachine for Release<VERSION> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_standby_holds_a_new_version_back_only_while_it_runs() {
+async fn a_member_holds_a_new_version_back_only_until_it_leaves() {
     let loopback = Loopback::new(1);
     let builder = |it| loopback.builder(it).voters(1).replace_voter_after(Duration::MAX);
     let old = builder(0).machine(Release::<1>).start().await.unwrap();
@@ -77,7 +77,7 @@ async fn a_standby_holds_a_new_version_back_only_while_it_runs() {
     let all = [old, new];
     wait_for_roles(&all, 1, 1).await;
     assert!(client.version().await.unwrap() < 2);
-    all[0].shutdown().await.unwrap();
+    all[0].leave().await.unwrap();
     eventually("the new version", async || client.version().await.is_ok_and(|it| it == 2)).await;
 }
 

@@ -27,7 +27,7 @@ impl<'a> Decryptor<'a> {
         Self { cipher, keys, failure: OnceCell::new() }
     }
 
-    /// The plain value, or [`UNDECRYPTABLE`] for a row. `None` after any other failure,
+    /// The plain value, or [`UNDECRYPTABLE`] for a row or the record of a session. `None` after any other failure,
     /// which [`Decryptor::finish`] returns.
     pub(super) fn open(&self, key: &[u8], value: Bytes) -> Option<Bytes> {
         if !is_sealed(&value) {
@@ -43,6 +43,7 @@ impl<'a> Decryptor<'a> {
         };
         if key.starts_with(self.keys.tables.as_bytes())
             || key.starts_with(self.keys.state.as_bytes())
+            || key.starts_with(&self.keys.sessions)
         {
             return Some(join(UNDECRYPTABLE, failure.as_bytes()));
         }

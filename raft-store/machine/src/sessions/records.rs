@@ -5,7 +5,7 @@ use super::senders::SESSION_LENGTH;
 use crate::apply::{Effects, Registered};
 use crate::keys::Keys;
 use crate::large_answers::{self, fit_one_command};
-use crate::source::{Source, Writes};
+use crate::source::{Source, UNDECRYPTABLE, Writes};
 use crate::span::{Direction, join, prefixed};
 use crate::time::Timestamp;
 use crate::wire::{Kind, Outcome};
@@ -20,6 +20,8 @@ pub(super) const RETENTION: Duration = SESSION_LENGTH.saturating_mul(3);
 const EXPIRY_INTERVAL: u64 = 64;
 /// The most records that one command removes.
 const MAX_EXPIRED: usize = 128;
+/// The number of a record that cannot be decrypted or decoded. Such a record counts as expired.
+const UNREADABLE: u64 = u64::MAX;
 
 /// What a machine knows of one sender.
 pub(crate) struct Records<'a> {
@@ -47,7 +49,7 @@ impl<'a> Records<'a> {
             &sender.to_be_bytes(),
         ];
         let key = Bytes::from(parts.concat());
-        Self { source, keys, sequence, last: source.get(&key).and_then(Record::decode), key }
+        Self { source, keys, sequence, last: source.get(&key).map(Record::decode), key }
     }
 
     /// The outcome of the attempt, unless the command has to run.
@@ -57,6 +59,10 @@ impl<'a> Records<'a> {
             let expired = || Outcome::new(Kind::Expired, min_created.to_be_bytes());
             return (self.sequence.session.created < min_created).then(expired);
         };
+        if last.number == UNREADABLE {
+            let min_created = self.sequence.session.created.saturating_add(1);
+            return Some(Outcome::new(Kind::Expired, min_created.to_be_bytes()));
+        }
         match self.sequence.number.cmp(&last.number) {
             Ordering::Greater => None,
             Ordering::Equal => {
@@ -109,7 +115,7 @@ impl<'a> Records<'a> {
         let oldest = |limit| {
             let all = prefixed(self.keys.sessions.clone());
             let found = self.source.scan(&all, Direction::Ascending, limit).into_iter();
-            let records = found.filter_map(|(key, value)| Some((key, Record::decode(value)?)));
+            let records = found.map(|(key, value)| (key, Record::decode(value)));
             records.take_while(|(_, it)| (now - it.written).max(it.written - now) > RETENTION)
         };
         if oldest(1).next().is_none() {
@@ -150,8 +156,17 @@ impl Record {
         [&self.number.to_be_bytes()[..], &self.written.to_bytes(), &self.outcome.0].concat().into()
     }
 
-    fn decode(mut bytes: Bytes) -> Option<Self> {
-        let number = bytes.try_get_u64().ok()?;
-        Some(Self { number, written: Timestamp::take(&mut bytes)?, outcome: Outcome(bytes) })
+    fn decode(bytes: Bytes) -> Self {
+        let parse = |mut bytes: Bytes| {
+            let number = bytes.try_get_u64().ok()?;
+            Some(Self { number, written: Timestamp::take(&mut bytes)?, outcome: Outcome(bytes) })
+        };
+        Some(bytes).filter(|it| !it.starts_with(UNDECRYPTABLE)).and_then(parse).unwrap_or_else(
+            || Self {
+                number: UNREADABLE,
+                written: Timestamp::EPOCH,
+                outcome: Outcome::new(Kind::Expired, ""),
+            },
+        )
     }
 }

@@ -219,7 +219,9 @@ impl<M: StateMachine> Harness<M> {
         }
         check_size(command)?;
         match self.machine.apply(&self.replica, command) {
-            Ok(Effects { outcome, writes }) => {
+            Ok(Effects { outcome, mut writes }) => {
+                // In a cluster, the record of the command's session takes one key.
+                writes.insert(self.machine.keys.sessions.clone(), None);
                 check_writes(&writes)?;
                 self.replica.write(writes, self.replica.revision.next());
                 Ok(outcome)

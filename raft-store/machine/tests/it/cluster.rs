@@ -158,6 +158,10 @@ impl Cluster {
         client.unwrap().activation_timeout(TIMEOUT)
     }
 
+    pub(crate) async fn reaches_version_7(&self) {
+        eventually("version 7", async || self.member(0).core().cluster_version() == 7).await;
+    }
+
     pub(crate) async fn leader(&self) -> usize {
         let leader = || self.running.iter().find(|(_, it)| it.member.status().leading().is_some());
         eventually("a member leads", async || leader().map(|(at, _)| *at)).await

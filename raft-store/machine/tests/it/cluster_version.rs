@@ -28,10 +28,6 @@ async fn beside_an_old_instance(machines: &Machines) -> Cluster {
     cluster
 }
 
-async fn reaches_version_7(cluster: &Cluster) {
-    eventually("version 7", async || cluster.member(0).core().cluster_version() == 7).await;
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn it_waits_for_an_instance_of_release_0_5_and_then_refuses_that_release() {
     let cluster = beside_an_old_instance(&only(OpenTables::new(|schema| {
@@ -52,7 +48,7 @@ async fn it_waits_for_an_instance_of_release_0_5_and_then_refuses_that_release()
     check_versions(&store, &old).await.unwrap();
 
     store.txn(Txn::delete(OLD_INSTANCE)).await.unwrap();
-    reaches_version_7(&cluster).await;
+    cluster.reaches_version_7().await;
     let refusal = check_versions(&store, &old).await.unwrap_err();
     assert!(
         matches!(&refusal, Error::Unsupported { machine, .. } if machine.contains("0.6")),
@@ -80,5 +76,5 @@ async fn it_waits_until_the_fields_that_rows_have_lost_are_declared() {
     let declared =
         only(OpenTables::new(|schema| schema.open(USERS).removed_fields(USERS, ["fax"])));
     cluster.restart(0, &declared).await.unwrap();
-    reaches_version_7(&cluster).await;
+    cluster.reaches_version_7().await;
 }

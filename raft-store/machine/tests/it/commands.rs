@@ -100,14 +100,14 @@ async fn a_repeated_request_gets_its_first_answer() {
 }
 
 #[tokio::test]
-async fn only_a_command_with_an_id_is_retried_after_a_lost_response() {
+async fn a_command_is_applied_once_after_a_lost_response() {
     let store = store();
     let bank = in_memory(&store).await;
     bank.execute(deposit("a", 1)).await.unwrap().unwrap();
     store.fail_next_after_applying(StoreError::Timeout);
     assert_eq!(bank.execute_once(bank.request_id(), deposit("a", 10)).await.unwrap(), Ok(11));
     store.fail_next_after_applying(StoreError::Timeout);
-    assert_eq!(bank.execute(deposit("a", 100)).await.unwrap_err().certainty(), Certainty::Unknown);
+    assert_eq!(bank.execute(deposit("a", 100)).await.unwrap(), Ok(111));
     assert_eq!(bank.execute(deposit("a", 1000)).await.unwrap(), Ok(1111));
 }
 
@@ -220,9 +220,9 @@ async fn an_unreadable_value_is_refused() {
         "{error}"
     );
     assert_eq!(root.get("root").await.unwrap(), Some(2.0));
-    assert_eq!(cluster.count("/quorate/machine-versions/active/").await, 1);
+    assert_eq!(cluster.count("/quorate/machine-versions/active/root").await, 1);
     // Leaders of release 0.5 refuse such values only if every member has published these marks.
     let published = RangeRequest::key("/quorate/machine-versions/members/1");
     let published = cluster.member(0).range(published).await.unwrap().kvs.remove(0).value;
-    assert_eq!(published, r#"{"/exact":0,"/read-back":0,"root":1}"#);
+    assert_eq!(published, r#"{"/exact":0,"/read-back":0,"Quorate 0.6 or later":7,"root":1}"#);
 }

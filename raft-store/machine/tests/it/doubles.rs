@@ -81,7 +81,7 @@ fn next_id_passes_imported_rows() {
 async fn the_doubles_have_the_limits_of_a_member() {
     let large = Command::Insert(1, 1, "x".repeat(2 << 20));
     for (command, is_accepted) in
-        [(insert(1, 4096), true), (insert(1, 4097), false), (large, false)]
+        [(insert(1, 4095), true), (insert(1, 4096), false), (large, false)]
     {
         let client = start(&memory(), Import).await;
         for result in [Harness::new(Import).execute(command.clone()), client.execute(command).await]
@@ -127,8 +127,8 @@ async fn instances_that_take_turns_see_each_other_without_loading_again() {
     let loads = counting.loads.load(Ordering::Relaxed);
     assert!((2..=4).contains(&loads), "{loads}");
 
-    both[0].execute(insert(101, 4196)).await.unwrap().unwrap();
+    both[0].execute(insert(101, 4195)).await.unwrap().unwrap();
     for client in both.iter().rev() {
-        assert_eq!(client.execute(Command::Count).await.unwrap(), Ok(20 + 4096));
+        assert_eq!(client.execute(Command::Count).await.unwrap(), Ok(20 + 4095));
     }
 }

@@ -42,6 +42,7 @@ async fn concurrent_commands_of_all_members_run_once_each() {
         let client = cluster.client::<Counter>(at % 3);
         client.execute_once(client.request_id(), ()).await.unwrap().unwrap()
     };
+    cluster.reaches_version_7().await;
     let term = cluster.member(0).status().term;
     let mut counts = join_all((0..200).map(execute)).await;
     counts.sort_unstable();

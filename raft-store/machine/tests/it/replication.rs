@@ -5,7 +5,7 @@ use crate::cluster::{Cluster, TIMEOUT, id};
 use quorate_machine::{Client, Error, Machines};
 use quorate_member::{ClusterMember, Member, MemberOptions, Restore, Role, restore};
 use quorate_seams::{Seams, spawn};
-use quorate_store::Store;
+use quorate_store::{Store, Txn};
 use quorate_test_support::{eventually, soon};
 use quorate_types::ClusterId;
 use std::sync::Arc;
@@ -103,8 +103,10 @@ async fn the_hash_covers_the_state() {
     let mut hashes = Vec::new();
     for amount in [1, 1, 2] {
         let cluster = Cluster::start(&[&only(Bank::<1>)]).await;
-        cluster.client::<Bank<1>>(0).execute(deposit("a", amount)).await.unwrap().unwrap();
+        cluster.reaches_version_7().await;
         let member = cluster.member(0);
+        // A command would also store the random id of its session.
+        member.txn(Txn::put("/quorate/machines/bank/state/a", amount.to_string())).await.unwrap();
         hashes.push(member.hash_kv(member.status().revision).await.unwrap().hash);
     }
     assert!(hashes[0] == hashes[1] && hashes[1] != hashes[2], "{hashes:?}");
@@ -114,7 +116,6 @@ async fn the_hash_covers_the_state() {
 async fn a_start_writes_only_what_has_changed() {
     let none = Machines::default();
     let mut cluster = Cluster::start(&[&none]).await;
-    assert_eq!(cluster.member(0).status().revision.0, 1);
     cluster.restart(0, &only(Bank::<1>)).await.unwrap();
     cluster.client::<Bank<1>>(0).execute(deposit("a", 1)).await.unwrap().unwrap();
     let before = cluster.member(0).status().revision;

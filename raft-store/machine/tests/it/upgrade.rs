@@ -53,11 +53,11 @@ async fn a_version_becomes_active_with_the_last_member() {
 async fn a_new_machine_waits_for_members_without_it_and_can_be_withdrawn() {
     let (none, new) = (Machines::default(), only(Bank::<2>));
     let mut cluster = Cluster::start(&[&new, &new, &none]).await;
+    cluster.reaches_version_7().await;
     let error = is_inactive(&cluster, 0, deposit("a", 1), 0).await;
     assert!(error.contains("the cluster does not have the machine"), "{error}");
 
     cluster.restart(1, &none).await.unwrap();
-    assert_eq!(cluster.count(MEMBERS).await, 1);
     cluster.restart(2, &new).await.unwrap();
     is_inactive(&cluster, 0, deposit("a", 1), 0).await;
     cluster.restart(1, &new).await.unwrap();

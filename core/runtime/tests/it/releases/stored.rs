@@ -61,7 +61,9 @@ async fn an_encrypted_cluster_opens_whole() {
     eventually("the votes", async || instances[..3].iter().all(Instance::is_voter)).await;
     let placements = contents::check(&instances, &recording).await;
     recording.assert_pins_and_drain(&instances, &placements[0]).await;
-    assert_eq!(instances[0].outdated_encrypted_values().await.unwrap(), 0);
+    // That release has stored the values of maps in plain text.
+    let is_encrypted = async || instances[0].outdated_encrypted_values().await.unwrap() == 0;
+    eventually("the encryption of all values", is_encrypted).await;
     join_all(instances.iter().map(Instance::kill)).await;
 }
 

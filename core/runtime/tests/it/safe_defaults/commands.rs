@@ -60,14 +60,14 @@ async fn each_command_is_applied_once_across_an_election() {
 async fn young_keys_that_outgrow_their_share_are_announced_and_then_refuse_new_ones() {
     let dir = tempfile::tempdir().unwrap();
     let instance =
-        Instance::builder(dir.path()).quota(4 << 20).machine(Payments).start().await.unwrap();
+        Instance::builder(dir.path()).quota(16 << 20).machine(Payments).start().await.unwrap();
     let payments = instance.machine::<Payments>().unwrap();
     let pay = async |number: u32| {
         payments.execute_once(payments.idempotency_key(number.to_string()), 0).await
     };
     let mut has_warned = false;
     for batch in 0..100 {
-        let outcomes = join_all((0..100).map(|at| pay(batch * 100 + at))).await;
+        let outcomes = join_all((0..400).map(|at| pay(batch * 400 + at))).await;
         if let Some(refusal) = outcomes.into_iter().find_map(Result::err) {
             assert!(matches!(refusal, machine::Error::TooManyKeys { .. }), "{refusal}");
             assert!(refusal.is_transient() && has_warned);

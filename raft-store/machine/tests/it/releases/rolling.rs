@@ -107,7 +107,7 @@ impl Processes {
         self.replace(1, Release::Older);
         self.replace(1, Release::Newer);
         self.replace(2, Release::Newer);
-        until("the cluster has the current version", || self.ask(0, "version") == Some(6));
+        until("the cluster has the current version", || self.ask(0, "version") == Some(7));
     }
 }
 
