@@ -63,7 +63,7 @@ impl Changes {
             match former.remove(&record.info.name) {
                 None => self.due.push_back(InstanceChange::Joined(info())),
                 Some((lease, _)) if lease != record.lease => {
-                    self.due.push_back(InstanceChange::Restarted(info()))
+                    self.due.push_back(InstanceChange::Restarted(info()));
                 }
                 Some(_) => {}
             }

@@ -85,6 +85,7 @@ impl Processes {
             .env("QUORATE_DATA_DIR", self.data.path().join(instance.to_string()))
             .env("QUORATE_ADDRESS", self.addresses[instance].cluster.to_string())
             .env("QUORATE_SEEDS", seeds.collect::<Vec<_>>().join(","))
+            .env("QUORATE_MAY_FOUND", "true")
             .env("QUORATE_SECRET", self.secret.expose())
             .env("QUORATE_LEASE", "3s")
             .env("RUST_LOG", std::env::var("RUST_LOG").unwrap_or_else(|_| "off".to_owned()));

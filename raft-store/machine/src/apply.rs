@@ -116,7 +116,7 @@ impl Registered {
     }
 
     /// Leaves the first records of shapes to a later command if this one has no room for them.
-    fn defer_shapes(&self, source: &dyn Source, writes: &mut Writes) {
+    pub(crate) fn defer_shapes(&self, source: &dyn Source, writes: &mut Writes) {
         let is_first = |key: &Bytes| self.keys.is_shape(key) && source.get(key).is_none();
         if !fit_one_command(writes) {
             writes.retain(|key, _| !is_first(key));

@@ -189,9 +189,9 @@ impl Backend for Networked {
         let announcement = &self.joined.announcement;
         let withdrawal = async {
             if self.has_left.load(Ordering::Relaxed) {
-                announcement.withdraw().await
+                announcement.withdraw().await;
             } else {
-                announcement.suspend().await
+                announcement.suspend().await;
             }
         };
         timeout(&*self.clock, WITHDRAW_TIMEOUT, join(withdrawal, self.presence.withdraw())).await;

@@ -177,7 +177,7 @@ async fn a_machine_sets_how_many_old_requests_it_remembers() {
     for key in ["a", "b"] {
         assert_eq!(send(key, "1").await.unwrap().unwrap(), "1");
     }
-    tokio::time::sleep(std::time::Duration::from_hours(2)).await;
+    instance.clock().sleep(std::time::Duration::from_hours(2)).await;
     assert!(send("a", "2").await.unwrap_err().is_invalid_input());
     send("c", "1").await.unwrap().unwrap();
     assert_eq!(send("a", "2").await.unwrap().unwrap(), "2");

@@ -47,7 +47,7 @@ impl Payments {
         }
         match &outcome {
             Ok(Ok(times)) if *times > 1 => {
-                process.fail(format!("payment {payment} is booked twice"))
+                process.fail(format!("payment {payment} is booked twice"));
             }
             Ok(answer) => self.outcomes.lock().extend([(payment, answer.is_ok())]),
             Err(error) if error.certainty() == Certainty::Unknown => {}

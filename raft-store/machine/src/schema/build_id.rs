@@ -10,6 +10,10 @@ pub(super) fn of_function(address: usize) -> u64 {
     static PROGRAM: LazyLock<Vec<u8>> = LazyLock::new(|| {
         linker_id().unwrap_or_else(|| quorate_seams::entropy().to_be_bytes().to_vec())
     });
+    // A seed has to give the same run in any program.
+    if quorate_seams::unstable::is_simulated() {
+        return quorate_seams::entropy();
+    }
     // The program may be loaded anywhere.
     let offset = address.wrapping_sub((&raw const PROGRAM).addr());
     let hash = digest(&SHA256, &[&PROGRAM[..], &offset.to_be_bytes()].concat());

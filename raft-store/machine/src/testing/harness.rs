@@ -222,6 +222,7 @@ impl<M: StateMachine> Harness<M> {
             Ok(Effects { outcome, mut writes }) => {
                 // In a cluster, the record of the command's session takes one key.
                 writes.insert(self.machine.keys.sessions.clone(), None);
+                self.machine.defer_shapes(&self.replica, &mut writes);
                 check_writes(&writes)?;
                 self.replica.write(writes, self.replica.revision.next());
                 Ok(outcome)

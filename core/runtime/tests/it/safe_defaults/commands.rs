@@ -65,6 +65,7 @@ async fn young_keys_that_outgrow_their_share_are_announced_and_then_refuse_new_o
     let pay = async |number: u32| {
         payments.execute_once(payments.idempotency_key(number.to_string()), 0).await
     };
+    assert_eq!(pay(0).await.unwrap(), Ok(1));
     let mut has_warned = false;
     for batch in 0..100 {
         let outcomes = join_all((0..400).map(|at| pay(batch * 400 + at))).await;

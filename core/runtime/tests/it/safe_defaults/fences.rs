@@ -2,6 +2,7 @@
 
 use crate::loopback::{Loopback, leader};
 use crate::notes::{Command, NOTES, Notes, client, write};
+use quorate_runtime::seams::spawn_detached;
 use quorate_runtime::store::Txn;
 use quorate_runtime::{Error, Instance, Method, Owned, Policy, Term, keep_fence, unfenced};
 use quorate_test_support::soon;
@@ -68,7 +69,7 @@ async fn the_task_of_a_removed_item_writes_only_where_it_opts_out() {
                 client(&instance).execute(flush).await.is_ok(),
                 writes_pass(instance.clone()).await,
                 writes_pass(neighbour).await,
-                tokio::spawn(keep_fence(writes_pass(instance.clone()))).await?,
+                spawn_detached(keep_fence(writes_pass(instance.clone()))).await.unwrap(),
                 writes_pass(other_cluster).await,
                 unfenced(writes_pass(instance.clone())).await,
                 client(&instance).unfenced().execute(Command::Remove(9)).await.is_ok(),
@@ -136,7 +137,7 @@ async fn a_task_of_a_former_leader_cannot_write() {
         instance.while_leading(move |_| {
             let (report, resume, survivor) = (report.clone(), resume.clone(), survivor.clone());
             async move {
-                let late = tokio::spawn(keep_fence(async move {
+                let late = spawn_detached(keep_fence(async move {
                     resume.notified().await;
                     writes_pass(survivor).await
                 }));
@@ -157,7 +158,10 @@ async fn a_task_of_a_former_leader_cannot_write() {
 async fn term_of(builder: quorate_runtime::InstanceBuilder, backup: Option<&Path>) -> Term {
     let instance = builder.start().await.unwrap();
     let (report, mut terms) = unbounded_channel();
-    let _task = instance.while_leading(move |term| std::future::ready(report.send(term).unwrap()));
+    let _task = instance.while_leading(move |term| {
+        report.send(term).unwrap();
+        std::future::ready(())
+    });
     let term = soon(terms.recv()).await.unwrap();
     if let Some(file) = backup {
         instance.backup(file).await.unwrap();

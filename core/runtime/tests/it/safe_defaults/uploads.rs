@@ -14,9 +14,9 @@ use tower_service::Service;
 async fn a_handler_that_has_responded_gets_the_rest_of_the_body() {
     let (report, mut stored) = tokio::sync::mpsc::unbounded_channel();
     let accept = async move |body: Body| {
-        tokio::spawn(
-            async move { report.send(to_bytes(body, usize::MAX).await.map(|it| it.len())) },
-        );
+        quorate_runtime::seams::spawn_detached(async move {
+            report.send(to_bytes(body, usize::MAX).await.map(|it| it.len())).unwrap();
+        });
         StatusCode::ACCEPTED
     };
     let mut pair = Pair::start(Router::new().route("/", post(accept)), Duration::ZERO).await;

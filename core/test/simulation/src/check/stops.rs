@@ -9,6 +9,7 @@
 use super::{Counter, Membership};
 use crate::Invariant;
 use crate::cluster::Cluster;
+use quorate_runtime::store::{SharedStore, Txn};
 use quorate_runtime::{Client, machine};
 use quorate_seams::Host;
 use std::sync::Arc;
@@ -18,6 +19,8 @@ use std::time::Duration;
 const NOTICE_TIME: Duration = Duration::from_secs(2);
 /// The longest pause between two commands during a stop.
 const COMMAND_GAP: Duration = Duration::from_millis(8);
+/// The key that is written between these commands.
+const KEY: &str = "/simulation/stop";
 
 /// The cluster as it was when an instance got its signal.
 pub(crate) struct Stop {
@@ -119,8 +122,11 @@ impl Stop {
             return;
         }
         let caller = cluster.pick(&staying);
-        if let Some(Ok(counter)) = cluster.instance(caller).map(|it| it.machine()) {
-            let calls = self.clone().send_commands(cluster.clone(), caller, counter);
+        if let Some(instance) = cluster.instance(caller)
+            && let Ok(counter) = instance.machine()
+        {
+            let calls =
+                self.clone().send_commands(cluster.clone(), caller, counter, instance.store());
             drop(cluster.control.spawn_on(caller, calls));
         }
     }
@@ -130,9 +136,15 @@ impl Stop {
         cluster: Arc<Cluster>,
         caller: Host,
         counter: Client<Counter>,
+        store: SharedStore,
     ) {
         while cluster.process_number(self.host) == Some(self.process) {
-            let outcome = counter.execute(()).await;
+            // A command retries by itself, so only a write of the store shows a short interruption.
+            let write = async {
+                counter.execute(()).await?.ok();
+                store.txn(Txn::put(KEY, "")).await.map_err(machine::Error::Store)
+            };
+            let outcome = write.await;
             if self.staying_with_data(&cluster).is_none()
                 || !self.staying(&cluster).contains(&caller)
             {

@@ -116,7 +116,7 @@ impl<K: Numbered> StateMachine for Release<K> {
             Command::Put(Place::Table, _) => state.table(Self::TABLE).insert(&key, &number),
             Command::Put(Place::Index, _) => state.table(INDEXED).insert(&number, &number),
             Command::Put(Place::Timer, _) => {
-                state.timer(Self::TIMER).set_at(&key, deadline(number))
+                state.timer(Self::TIMER).set_at(&key, deadline(number));
             }
             Command::Delete(Place::Table, _) => state.table(Self::TABLE).delete(&key),
             Command::Delete(Place::Index, _) => state.table(INDEXED).delete(&number),

@@ -232,7 +232,7 @@ fn edit<X: Extra>(row: &mut Row<X>, (part, choice, token): Edit) {
         12 => row.adjacent = Some(if choice { Adjacent::A(item) } else { Adjacent::B(item) }),
         _ => {
             row.untagged =
-                Some(if choice { Untagged::A { a: item } } else { Untagged::B { b: item } })
+                Some(if choice { Untagged::A { a: item } } else { Untagged::B { b: item } });
         }
     }
 }
@@ -281,7 +281,7 @@ fn alternate<X: Extra>(seed: u64) -> (u32, u32) {
                 edit(&mut model, command);
             }
             Err(Error::NotReady { reason, .. }) if is_earlier && reason.contains("token`") => {
-                refused += 1
+                refused += 1;
             }
             Err(error) => panic!("seed {seed}: {error}"),
         }
