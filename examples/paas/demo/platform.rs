@@ -88,6 +88,7 @@ impl Platform {
             .env("QUORATE_DATA_DIR", dir.join("store"))
             .env("QUORATE_ADDRESS", cluster.to_string())
             .env("QUORATE_SEEDS", seeds.collect::<Vec<_>>().join(","))
+            .env("QUORATE_MAY_FOUND", "true")
             .env("QUORATE_SECRET", self.secret.expose())
             .env("QUORATE_ENCRYPTION_KEYS_FILE", self.dir().join("keys"))
             .env("QUORATE_LEASE", "3s")

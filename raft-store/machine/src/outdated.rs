@@ -22,7 +22,7 @@ pub(crate) async fn describe(store: &dyn Store, machine: &Registered) -> Option<
             continue;
         }
         let name = |kv: &KeyValue| match held_machine(kv) {
-            Some(_) => "an operator, until `versions activate` or `activate_version`".to_owned(),
+            Some(_) => "an operator (until `versions activate` or `activate_version`)".to_owned(),
             None if prefix == INSTANCES => format!("{role} {}", instance_name(kv).escape_ascii()),
             None => format!("{role} {}", kv.key[prefix.len()..].escape_ascii()),
         };

@@ -90,7 +90,7 @@ impl<M: StateMachine, K: Key, V: Serialize + DeserializeOwned + 'static> TableCl
         let table = self.table.name();
         if OpenTable::find(self.client.machine(), table).is_none() {
             let reason = format!(
-                "only commands write the table {table:?}: open it in `StateMachine::schema`"
+                "only commands write the table {table:?}: open it in the machine's `schema`"
             );
             return Err(Error::Refused { machine, reason });
         }

@@ -36,7 +36,10 @@ impl<K> Timer<K> {
     /// # Panics
     /// As [`crate::Table::new`].
     #[must_use]
-    pub const fn new(name: &'static str) -> Self {
+    pub const fn new(name: &'static str) -> Self
+    where
+        K: Key,
+    {
         assert_name(name);
         Self { name, key: PhantomData }
     }

@@ -56,6 +56,7 @@ impl Cluster {
             .env("QUORATE_DATA_DIR", self.data_dir(slot))
             .env("QUORATE_ADDRESS", &self.addresses[slot])
             .env("QUORATE_SEEDS", self.addresses[..SEEDS].join(","))
+            .env("QUORATE_MAY_FOUND", "true")
             .env("QUORATE_SECRET", self.secret.expose());
         self.processes.insert(slot, Process::spawn(program)?);
         self.process(slot)

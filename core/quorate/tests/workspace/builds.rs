@@ -4,7 +4,7 @@ use crate::{cargo, here, output};
 use std::collections::BTreeSet;
 
 /// The crates of other projects that the program of `docs/getting-started/first-program.md` may need.
-const MAX_DEPENDENCIES: usize = 257;
+const MAX_DEPENDENCIES: usize = 259;
 
 /// All packages that are built for the workspace, with their features.
 fn builds(edges: &str) -> BTreeSet<String> {

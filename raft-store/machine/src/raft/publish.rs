@@ -2,7 +2,7 @@
 
 use super::activation::{self, Activation, RETRY_INTERVAL};
 use crate::keys::MEMBERS;
-use crate::schema::check_indexes;
+use crate::schema::{check_indexes, superseded};
 use crate::versions::{EXACT, READ_BACK, Versions};
 use crate::{Error, Machines, Proposer, cluster_version};
 use quorate_coordination::while_leading;
@@ -75,9 +75,9 @@ impl Machines {
         publish(member, &supported, is_starting).await
     }
 
-    /// The tasks that activate versions and maintain the machines whenever the member leads, and the task that checks the
-    /// indexes before that.
-    fn lead(&self, member: &MemberStore, clock: &SharedClock) -> [Task<()>; 3] {
+    /// The tasks that activate versions and maintain the machines whenever the member leads, the task that checks the
+    /// indexes before that, and the task that gives up the lead if they were built for another release.
+    fn lead(&self, member: &MemberStore, clock: &SharedClock) -> [Task<()>; 4] {
         let store: SharedStore = Arc::new(member.clone());
         let decrypting = self.decrypting(Arc::clone(&store));
         let proposer: Arc<dyn Proposer> = Arc::new(member.clone());
@@ -94,7 +94,18 @@ impl Machines {
         let maintenance = while_leading(Arc::clone(&store), move |_| {
             machines.maintain(&store, &decrypting, &proposer)
         });
-        [activation, check, maintenance]
+        let handover =
+            spawn(decline_once_superseded(self.clone(), member.clone(), Arc::clone(clock)));
+        [activation, check, maintenance, handover]
+    }
+}
+
+/// A leader that cannot maintain an index would refuse all writes to its table.
+async fn decline_once_superseded(machines: Machines, member: MemberStore, clock: SharedClock) {
+    superseded(&machines).await;
+    loop {
+        member.decline_leadership().await;
+        clock.tick(RETRY_INTERVAL).await;
     }
 }
 

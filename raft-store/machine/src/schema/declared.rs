@@ -109,5 +109,5 @@ fn repeats<'a>(mut names: impl Iterator<Item = &'a str>) -> bool {
 }
 
 fn undeclared(what: impl Display) -> Outcome {
-    Outcome::refused(format!("{what} is not declared: add it in `StateMachine::schema`"))
+    Outcome::refused(format!("{what} is not declared: add it in the machine's `schema`"))
 }

@@ -5,6 +5,7 @@
 //!
 //! Invariants: a build neither reads an index nor writes its table before it is known to agree. A leader that disagrees builds
 //! the index again, unless another build has done that since this process began, so two leaders never do it in turn.
+//! The process is then *superseded*, and leaves the lead to others.
 
 use super::catalog::IndexRecord;
 use super::{Catalog, DeclaredIndex, Phase, build_id};
@@ -24,6 +25,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::OnceLock;
+use tokio::sync::Notify;
 
 /// The most builds that the catalog lists for an index, besides the one that has built it.
 const MAX_BUILDS: usize = 16;
@@ -51,6 +53,8 @@ pub(super) struct Verdicts {
     latest: Mutex<Option<Verdict>>,
     /// Held during a comparison.
     comparing: tokio::sync::Mutex<()>,
+    /// Notified when the process is superseded.
+    superseded: Notify,
 }
 
 struct Verdict {
@@ -68,6 +72,7 @@ impl Verdicts {
             first_generation: OnceLock::new(),
             latest: Mutex::default(),
             comparing: tokio::sync::Mutex::default(),
+            superseded: Notify::new(),
         }
     }
 
@@ -164,7 +169,8 @@ impl Catalog {
                 "has other entries than the function of this release gives, and is built again once this release leads"
             }
             Some(false) => {
-                "was built again by a release with another function: stop or restart this process"
+                index.verdicts.superseded.notify_one();
+                "was built again by a release with another function: upgrade the processes that run the former release"
             }
         };
         Err(Outcome::new(Kind::NotReady, format!("{} {reason}", index.id)))
@@ -214,6 +220,18 @@ impl Catalog {
             check.add(build);
             check.is_audit_due &= check.writer != build;
         }
+    }
+}
+
+/// Returns once another build has rebuilt one of the indexes, so that this process cannot write its table.
+#[cfg(feature = "raft")]
+pub(crate) async fn superseded(machines: &crate::Machines) {
+    use futures::stream::{FuturesUnordered, StreamExt};
+    let indexes = machines.all.iter().flat_map(|machine| &machine.schema.indexes);
+    let mut signals: FuturesUnordered<_> =
+        indexes.map(|index| index.verdicts.superseded.notified()).collect();
+    if signals.next().await.is_none() {
+        std::future::pending::<()>().await;
     }
 }
 

@@ -20,6 +20,8 @@ pub(crate) use cascade::DeclaredCascade;
 pub(crate) use catalog::{Catalog, Obstacle, Phase, Progress};
 pub(crate) use declared::Declared;
 pub(crate) use index::DeclaredIndex;
+#[cfg(feature = "raft")]
+pub(crate) use index_check::superseded;
 pub(crate) use index_check::{check_index, check_indexes};
 pub(crate) use keyed::{Access, Fit, Keyed};
 pub(crate) use migration::DeclaredMigration;

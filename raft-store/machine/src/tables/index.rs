@@ -2,6 +2,7 @@
 
 use crate::Table;
 use crate::keys::assert_name;
+use quorate_codec::Key;
 use std::fmt;
 
 /// A secondary index: the rows of a [`Table<K, V>`], sorted by keys of type `I` that are computed
@@ -47,19 +48,23 @@ enum Function<V, I> {
 impl<K, V> Table<K, V> {
     /// An index with one key for each row.
     #[must_use]
-    pub const fn index<I>(self, name: &'static str, key: fn(&V) -> I) -> Index<K, V, I> {
+    pub const fn index<I: Key>(self, name: &'static str, key: fn(&V) -> I) -> Index<K, V, I> {
         Index::new(self, name, Function::One(key))
     }
 
     /// An index with one key for each row, which [no two rows may share](Index::unique).
     #[must_use]
-    pub const fn unique_index<I>(self, name: &'static str, key: fn(&V) -> I) -> Index<K, V, I> {
+    pub const fn unique_index<I: Key>(
+        self,
+        name: &'static str,
+        key: fn(&V) -> I,
+    ) -> Index<K, V, I> {
         self.index(name, key).unique()
     }
 
     /// An index of only those rows for which the function returns a key.
     #[must_use]
-    pub const fn partial_index<I>(
+    pub const fn partial_index<I: Key>(
         self,
         name: &'static str,
         key: fn(&V) -> Option<I>,
@@ -70,7 +75,7 @@ impl<K, V> Table<K, V> {
     /// An index with any number of keys for each row, such as its tags. A range returns a row once
     /// for each of its distinct keys in that range.
     #[must_use]
-    pub const fn multi_index<I>(
+    pub const fn multi_index<I: Key>(
         self,
         name: &'static str,
         keys: fn(&V) -> Vec<I>,

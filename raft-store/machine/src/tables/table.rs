@@ -44,7 +44,10 @@ impl<K, V> Table<K, V> {
     /// The name is not 1 to 63 lower-case letters, digits, `-`, `_` and `.`. In a `const`, that is
     /// an error at compile time.
     #[must_use]
-    pub const fn new(name: &'static str) -> Self {
+    pub const fn new(name: &'static str) -> Self
+    where
+        K: Key,
+    {
         assert_name(name);
         Self { name, types: PhantomData }
     }

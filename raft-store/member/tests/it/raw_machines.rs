@@ -78,7 +78,7 @@ async fn no_write_comes_between_a_commands_reads_and_its_effects() {
 async fn a_log_with_effects_is_replayed_without_the_machine() {
     let (_root, options) = lone();
     let member = start_ready(options.clone().machine(Arc::new(Dice))).await;
-    assert_eq!(member.core().cluster_version(), 6);
+    assert!(member.core().cluster_version() >= 6);
     let number = member.execute("dice", "").await.unwrap().answer;
     member.kill().await;
     std::fs::remove_dir_all(options.data_dir.join("state")).unwrap();

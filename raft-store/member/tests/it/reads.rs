@@ -36,7 +36,7 @@ async fn transactions_that_only_read_need_no_entry_and_stale_ones_no_leader() {
     // The leader records both in log entries.
     eventually("logs and versions of all are known", async || {
         let knows = |it: &Member| members.iter().all(|of| it.recognises(of.id()));
-        members.iter().all(|it| knows(it) && it.core().cluster_version() == 6)
+        members.iter().all(|it| knows(it) && it.core().cluster_version() == 7)
     })
     .await;
     let last = leader.log_position().0;

@@ -1,5 +1,5 @@
-//! Upgrades three members from the previous release to this one, one at a time and under load. Both
-//! have the same cluster version, so a downgrade stays possible.
+//! Upgrades three members from the previous release to this one, one at a time and under load. While
+//! the cluster version is held back, a downgrade stays possible.
 //!
 //! An ordinary run uses this program for both releases. `make upgrade` builds and uses the previous one.
 
@@ -8,16 +8,24 @@ use crate::trial::Trial;
 use quorate_seams::unused_loopback;
 use quorate_test_support::eventually;
 
+/// The cluster version of the previous release.
+const VERSION: &str = "6";
+
+/// Options for a member of this release that keeps the way back open.
+fn newer() -> Tuning {
+    Tuning {
+        environment: vec![("QUORATE_CLUSTER_VERSION", VERSION.to_owned())],
+        ..Tuning::default()
+    }
+}
+
 /// Options for a member of the previous release.
 fn older() -> Tuning {
     match std::env::var_os("QUORATE_OLDER") {
         Some(program) => Tuning { program: program.into(), ..Tuning::default() },
-        None => Tuning::default(),
+        None => newer(),
     }
 }
-
-/// The cluster version of both releases.
-const VERSION: &str = "6";
 
 /// Number of writes that must be acknowledged between two steps.
 const WRITES_PER_STEP: usize = 20;
@@ -49,7 +57,7 @@ async fn hand_around(trial: &Trial) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_are_upgraded_one_at_a_time_and_may_go_back() {
     let root = tempfile::tempdir().unwrap();
-    let (older, newer) = (older(), Tuning::default());
+    let (older, newer) = (older(), newer());
     let trial = Trial::begin(root.path(), 3, &older).await;
     let writers = trial.write_from(4, 16);
     let leader = trial.leader().await;
@@ -74,6 +82,11 @@ async fn members_are_upgraded_one_at_a_time_and_may_go_back() {
         }
         trial.start(at, &older).must("ready").await;
     }
+    for at in [first, second, third] {
+        assert_eq!(trial.member(at).must("version").await, VERSION);
+        exchange(&trial, at, &Tuning::default()).await;
+    }
+    eventually("the new version", async || trial.member(first).must("version").await == "7").await;
     trial.rest(writers).await;
     println!("{}", trial.tally());
     trial.verify().await;

@@ -76,7 +76,7 @@ async fn the_directory_of_the_first_release_is_read_whole_and_written_on() {
         member.txn(Txn::put(key, "written on")).await.unwrap();
         let new = member.range(RangeRequest::new(KeyRange::prefix("/new/"))).await.unwrap();
         assert_eq!(new.count, round + 1);
-        let upgraded = async || member.core().cluster_version() == 6;
+        let upgraded = async || member.core().cluster_version() == 7;
         eventually("the cluster uses the formats of this release", upgraded).await;
         member.shutdown().await.unwrap();
     }

@@ -9,6 +9,7 @@
 use super::{Counter, Membership};
 use crate::Invariant;
 use crate::cluster::Cluster;
+use futures::future::join;
 use quorate_runtime::store::{SharedStore, Txn};
 use quorate_runtime::{Client, machine};
 use quorate_seams::Host;
@@ -140,11 +141,8 @@ impl Stop {
     ) {
         while cluster.process_number(self.host) == Some(self.process) {
             // A command retries by itself, so only a write of the store shows a short interruption.
-            let write = async {
-                counter.execute(()).await?.ok();
-                store.txn(Txn::put(KEY, "")).await.map_err(machine::Error::Store)
-            };
-            let outcome = write.await;
+            let (written, executed) = join(store.txn(Txn::put(KEY, "")), counter.execute(())).await;
+            let outcome = executed.and(written.map_err(machine::Error::Store));
             if self.staying_with_data(&cluster).is_none()
                 || !self.staying(&cluster).contains(&caller)
             {

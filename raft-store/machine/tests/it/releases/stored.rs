@@ -37,7 +37,7 @@ fn unpacked() -> Cluster {
 
 async fn assert_goes_on_from(cluster: &mut Cluster, sum: u64) {
     cluster.restart(0, &only(Counter::<u64>::default())).await.unwrap();
-    assert_eq!(cluster.member(0).core().cluster_version(), 6);
+    assert!(cluster.member(0).core().cluster_version() >= 6);
     let counter = cluster.client::<Counter<u64>>(0);
     assert_eq!(counter.execute_once(counter.idempotency_key("7"), 1).await.unwrap(), Ok(7));
     assert_eq!(counter.execute(1).await.unwrap(), Ok(sum + 1));

@@ -2,7 +2,7 @@
 
 use super::releases::{App, Parts, app, new_store};
 use crate::bank::only;
-use crate::cluster::TIMEOUT;
+use crate::cluster::{Cluster, TIMEOUT, id};
 use quorate_machine::testing::Harness;
 use quorate_machine::{
     Client, Error, Index, Machines, Proposer, Schema, State, StateMachine, Table,
@@ -93,7 +93,7 @@ async fn the_index_is_built_again_once_and_a_former_leader_does_not_build_it_bac
     let leader = old.in_memory(store.clone()).await.unwrap();
     let former = client::<EXACT>(&old, &store, &leader).activation_timeout(Duration::ZERO);
     let is_refused = async || {
-        former.execute(3).await.is_err_and(|it| it.to_string().contains("stop or restart"))
+        former.execute(3).await.is_err_and(|it| it.to_string().contains("upgrade the processes"))
     };
     eventually("the former leader refuses", is_refused).await;
     assert_eq!(find(&client::<CASELESS>(&new, &store, &leader), "eve@a").await.unwrap(), Some(2));
@@ -105,6 +105,38 @@ async fn the_index_is_built_again_once_and_a_former_leader_does_not_build_it_bac
         find(&client::<EXACT>(&rolled_back, &store, &leader), "Eve@a").await.unwrap(),
         Some(2)
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_former_release_hands_the_lead_to_the_one_that_has_built_the_index_again() {
+    let old = [(); 3].map(|()| only(app::<Users<EXACT>>()));
+    let mut cluster = Cluster::start(&old.each_ref()).await;
+    cluster.reaches_version_7().await;
+    for at in 0..3 {
+        let users = cluster.client::<App<Users<EXACT>>>(at);
+        add(&users, [2]).await;
+        assert_eq!(find(&users, "Eve@a").await.unwrap(), Some(2));
+    }
+    cluster.restart(0, &only(app::<Users<CASELESS>>())).await.unwrap();
+    let hand_over = async |to| {
+        cluster.member(cluster.leader().await).transfer_leadership(id(to)).await;
+    };
+    eventually("the new release leads", async || {
+        hand_over(0).await;
+        cluster.leader().await == 0
+    })
+    .await;
+    let users = cluster.client::<App<Users<CASELESS>>>(0);
+    assert_eq!(find(&users, "eve@a").await.unwrap(), Some(2));
+
+    let term = cluster.member(0).status().term;
+    eventually("another term", async || {
+        hand_over(1).await;
+        cluster.member(0).status().term > term
+    })
+    .await;
+    add(&users, [0]).await;
+    assert_eq!(find(&users, "ada@a").await.unwrap(), Some(0));
 }
 
 #[tokio::test]
