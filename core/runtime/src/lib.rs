@@ -45,6 +45,7 @@
 //! | `workloads` | services, batch jobs and cron jobs, which the instances keep running; Linux only |
 //! | `s3` | backups to S3, and restores from there |
 //! | `chrono`, `jiff`, `time`, `rust_decimal`, `bigdecimal` | the times or decimals of that crate as [`Sortable`] keys |
+//! | `uuid` | `Uuid` as a [`Key`](trait@Key) |
 
 #[cfg(feature = "client")]
 mod application_encryption;

@@ -150,7 +150,7 @@ fn a_state_of_a_newer_version_is_refused_by_its_number() {
     batch.put(Family::Meta, key, value);
     db.write(&batch).unwrap();
     let refused = Mvcc::open(db, Options::default()).unwrap_err().to_string();
-    assert!(refused.contains("version 9") && refused.contains("up to 6"), "{refused}");
+    assert!(refused.contains("version 9") && refused.contains("up to 7"), "{refused}");
 }
 
 #[test]

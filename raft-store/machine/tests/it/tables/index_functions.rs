@@ -8,7 +8,7 @@ use quorate_machine::{
     Client, Error, Index, Machines, Proposer, Schema, State, StateMachine, Table,
 };
 use quorate_seams::Seams;
-use quorate_store::{RangeRequest, SharedStore};
+use quorate_store::{RangeRequest, SharedStore, Store};
 use quorate_test_support::eventually;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
