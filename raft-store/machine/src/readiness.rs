@@ -1,7 +1,7 @@
 //! How a client waits for indexes and migrations.
 
 use crate::apply::Registered;
-use crate::schema::Catalog;
+use crate::schema::{Catalog, check_indexes};
 use crate::wire::{Kind, Outcome};
 use crate::{Client, Error, StateMachine, versions};
 use bytes::Bytes;
@@ -35,6 +35,9 @@ async fn wait_for_schema(store: &dyn Store, machine: &Registered) -> Result<(), 
         let status = SchemaStatus::read(store, machine, Consistency::Linearizable).await?;
         let awaited = if status.version < machine.version {
             machine.keys.active.clone().into()
+        } else if machine.schema.indexes.iter().any(|index| status.catalog.is_unchecked(index)) {
+            check_indexes(store, None, machine).await?;
+            continue;
         } else {
             match status.catalog.check_all(&machine.schema, status.version) {
                 Err(failure) if failure.kind() == Kind::NotReady => machine.keys.catalog.clone(),

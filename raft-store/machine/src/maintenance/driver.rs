@@ -9,7 +9,7 @@ use crate::schema::check_indexes;
 use crate::time::Timestamp;
 use crate::versions::Versions;
 use crate::wire::Outcome;
-use crate::{Error, Machines, Proposer};
+use crate::{Error, Machines, Proposer, cluster_version};
 use futures::future::{BoxFuture, join_all};
 use futures::stream::{self, StreamExt};
 use quorate_metrics::printable;
@@ -207,6 +207,9 @@ impl Driver {
         if self.command == Maintenance::Timers {
             ranges.push(KeyRange::prefix(keys.timer_queues.clone()));
             ranges.extend([keys.time.clone(), keys.reset.clone()].map(KeyRange::Key));
+        } else {
+            // An index with another function is built again only from that version on.
+            ranges.push(KeyRange::Key(cluster_version::KEY.into()));
         }
         // `SelectAll` polls in the order of waking, which a simulation cannot replay.
         let mut watches = stream::empty().boxed();

@@ -9,7 +9,7 @@ use quorate_machine::{
 };
 use quorate_seams::Seams;
 use quorate_store::{RangeRequest, SharedStore, Store};
-use quorate_test_support::eventually;
+use quorate_test_support::{eventually, soon};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -173,6 +173,15 @@ async fn a_build_that_agrees_compares_once_and_builds_nothing() {
     }
     assert_eq!(CALLS.load(Ordering::Relaxed), 3);
     assert_eq!(entries().await, before);
+}
+
+#[tokio::test]
+async fn waiting_for_the_schema_compares_the_indexes() {
+    let store = new_store();
+    let (old, new) = (only(app::<Users<EXACT>>()), only(app::<Users<CASELESS>>()));
+    let leader = old.in_memory(store.clone()).await.unwrap();
+    add(&client::<EXACT>(&old, &store, &leader), 0..2).await;
+    soon(client::<CASELESS>(&new, &store, &leader).wait_for_schema()).await.unwrap();
 }
 
 #[test]
