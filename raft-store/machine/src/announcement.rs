@@ -23,7 +23,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long an instance that has stopped in order still holds back the versions that it lacks.
-const RESTART_GRACE: Duration = Duration::from_secs(60);
+pub(crate) const RESTART_GRACE: Duration = Duration::from_secs(60);
 
 /// Holds back the versions that this instance lacks, until it is dropped or its lease expires.
 #[derive(Debug)]

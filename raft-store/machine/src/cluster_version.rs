@@ -38,8 +38,11 @@ pub(crate) fn is_reached(source: &dyn Source) -> bool {
 pub async fn allows_release_0_5(store: &dyn Store) -> Result<bool, Error> {
     let announced = store.range(RangeRequest::prefix(INSTANCES)).await?.kvs;
     let mut instances = announced.iter().filter(|kv| held_machine(kv).is_none());
-    let is_old = |json| {
-        serde_json::from_slice::<BTreeMap<String, u32>>(json).is_ok_and(|it| !it.contains_key(NAME))
-    };
     Ok(!is_supported() || instances.any(|kv| is_old(&kv.value)))
+}
+
+/// Whether an instance that has announced these versions lacks the cluster version.
+pub(crate) fn is_old(announcement: &[u8]) -> bool {
+    let versions = serde_json::from_slice::<BTreeMap<String, u32>>(announcement);
+    versions.is_ok_and(|it| !it.contains_key(NAME))
 }

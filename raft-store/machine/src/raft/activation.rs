@@ -1,6 +1,7 @@
 //! The leader activates the versions that all members and live instances support and nobody holds, and forgets removed members.
 
 use super::dropped_fields::DroppedFields;
+use super::old_instances::OldInstances;
 use crate::announcement::instance_name;
 use crate::hold::held_machine;
 use crate::keys::{ACTIVE, INSTANCES};
@@ -8,7 +9,7 @@ use crate::versions::Versions;
 use crate::{Machines, cluster_version};
 use futures::StreamExt;
 use quorate_member::{ClusterMember, MemberStore, Role};
-use quorate_seams::{Clock, SharedClock};
+use quorate_seams::SharedClock;
 use quorate_store::{
     Compare, CompareOp, CompareTarget, Error, KeyRange, KeyValue, Op, RangeRequest, RangeResponse,
     Store, Txn, Unavailability, WatchRequest,
@@ -33,6 +34,7 @@ pub(super) struct Activation {
     pub(super) machines: Machines,
     pub(super) member: MemberStore,
     pub(super) clock: SharedClock,
+    pub(super) old_instances: OldInstances,
 }
 
 impl Activation {
@@ -40,7 +42,7 @@ impl Activation {
     pub(super) async fn run(self, term: Term) {
         let mut gate = DroppedFields::new(&self);
         loop {
-            if let Err(error) = step(&self.member, &*self.clock, &mut gate, term).await {
+            if let Err(error) = step(&self, &mut gate, term).await {
                 tracing::debug!(%error, "cannot update the versions of state machines");
                 self.clock.sleep(RETRY_INTERVAL).await;
             }
@@ -50,8 +52,7 @@ impl Activation {
 
 /// Makes the next change, or waits until there may be one.
 async fn step(
-    member: &MemberStore,
-    clock: &dyn Clock,
+    Activation { member, clock, old_instances, .. }: &Activation,
     gate: &mut DroppedFields,
     term: Term,
 ) -> Result<(), Error> {
@@ -67,8 +68,10 @@ async fn step(
     let instances = member.range(RangeRequest::prefix(INSTANCES)).await?;
     let counted = counted(member.id(), &members, &instances);
     let (mut txn, mut raised) = plan(&versions, &counted, &instances, None);
-    let is_held = raised.contains_key(cluster_version::NAME) && gate.holds_back().await?;
-    if is_held {
+    let is_due = raised.contains_key(cluster_version::NAME);
+    let awaited_until = old_instances.update(&instances.kvs, clock.now()).filter(|_| is_due);
+    let is_held = is_due && awaited_until.is_none() && gate.holds_back().await?;
+    if is_held || awaited_until.is_some() {
         (txn, raised) = plan(&versions, &counted, &instances, Some(cluster_version::NAME));
     }
     if !txn.success.is_empty() {
@@ -103,6 +106,7 @@ async fn step(
         changed = members_changed => changed,
         changed = instances_changed => changed,
         () = gate.expired(), if is_held => Ok(()),
+        () = async { clock.sleep_until(awaited_until.unwrap_or_default()).await }, if awaited_until.is_some() => Ok(()),
     }
 }
 

@@ -28,7 +28,7 @@ pub(super) struct DroppedFields {
 }
 
 impl DroppedFields {
-    pub(super) fn new(Activation { machines, member, clock }: &Activation) -> Self {
+    pub(super) fn new(Activation { machines, member, clock, .. }: &Activation) -> Self {
         let store = machines.decrypting(Arc::new(member.clone()));
         Self { machines: machines.clone(), store, clock: Arc::clone(clock), held_until: None }
     }

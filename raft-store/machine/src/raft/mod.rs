@@ -4,6 +4,7 @@ mod activation;
 mod dropped_fields;
 mod encryption;
 mod leader;
+mod old_instances;
 mod publish;
 
 use crate::apply::Registered;

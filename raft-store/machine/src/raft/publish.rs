@@ -1,6 +1,7 @@
 //! A member tells the cluster which versions it supports.
 
 use super::activation::{self, Activation, RETRY_INTERVAL};
+use super::old_instances::OldInstances;
 use crate::keys::MEMBERS;
 use crate::schema::{check_indexes, superseded};
 use crate::versions::{EXACT, READ_BACK, Versions};
@@ -75,14 +76,19 @@ impl Machines {
         publish(member, &supported, is_starting).await
     }
 
-    /// The tasks that activate versions and maintain the machines whenever the member leads, the task that checks the
-    /// indexes before that, and the task that gives up the lead if they were built for another release.
-    fn lead(&self, member: &MemberStore, clock: &SharedClock) -> [Task<()>; 4] {
+    /// The tasks that activate versions and maintain the machines whenever the member leads, and those that prepare it to lead.
+    fn lead(&self, member: &MemberStore, clock: &SharedClock) -> [Task<()>; 5] {
         let store: SharedStore = Arc::new(member.clone());
         let decrypting = self.decrypting(Arc::clone(&store));
         let proposer: Arc<dyn Proposer> = Arc::new(member.clone());
-        let activation =
-            Activation { machines: self.clone(), member: member.clone(), clock: Arc::clone(clock) };
+        let old_instances = OldInstances::default();
+        let observation = spawn(old_instances.clone().observe(member.clone(), Arc::clone(clock)));
+        let activation = Activation {
+            machines: self.clone(),
+            member: member.clone(),
+            clock: Arc::clone(clock),
+            old_instances,
+        };
         let activation =
             while_leading(Arc::clone(&store), move |term| activation.clone().run(term));
         let check = spawn(check_indexes_early(
@@ -96,7 +102,7 @@ impl Machines {
         });
         let handover =
             spawn(decline_once_superseded(self.clone(), member.clone(), Arc::clone(clock)));
-        [activation, check, maintenance, handover]
+        [observation, activation, check, maintenance, handover]
     }
 }
 

@@ -19,6 +19,10 @@ struct User {
     name: String,
 }
 
+fn upgrade_of_the_old_instance() -> Txn {
+    Txn::put(OLD_INSTANCE, r#"{"open-tables":1,"Quorate 0.6 or later":7}"#)
+}
+
 async fn beside_an_old_instance(machines: &Machines) -> Cluster {
     let mut cluster = Cluster::new(RunsOn::Leader, 1);
     cluster.launch(0, machines).await;
@@ -47,7 +51,7 @@ async fn it_waits_for_an_instance_of_release_0_5_and_then_refuses_that_release()
     let (store, old) = (cluster.member(0).store(), BTreeMap::from([("open-tables".to_owned(), 1)]));
     check_versions(&store, &old).await.unwrap();
 
-    store.txn(Txn::delete(OLD_INSTANCE)).await.unwrap();
+    store.txn(upgrade_of_the_old_instance()).await.unwrap();
     cluster.reaches_version_7().await;
     let refusal = check_versions(&store, &old).await.unwrap_err();
     assert!(
@@ -66,7 +70,7 @@ async fn it_waits_until_the_fields_that_rows_have_lost_are_declared() {
 
     let undeclared = only(OpenTables::new(|schema| schema.open(USERS)));
     cluster.restart(0, &undeclared).await.unwrap();
-    cluster.member(0).txn(Txn::delete(OLD_INSTANCE)).await.unwrap();
+    cluster.member(0).txn(upgrade_of_the_old_instance()).await.unwrap();
     eventually("the field is named", async || {
         undeclared.dropped_fields() == ["open-tables/users: fax"]
     })
