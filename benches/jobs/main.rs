@@ -1,6 +1,6 @@
 //! The CPU of a job on an executor alone, beside `tokio::process` and bare wasmtime. Jobs run one after another.
 //!
-//! `bench-jobs process|module` prints the microseconds of Quorate and of the peer.
+//! `bench-jobs process|unconfined|module` prints the microseconds of Quorate and of the peer.
 
 #![allow(clippy::print_stdout, reason = "it reports to benches/peers/jobs.py")]
 
@@ -37,21 +37,20 @@ async fn main() -> Result<()> {
     set_child_subreaper(Some(getpid()))?;
     let dir = tempfile::tempdir()?;
     let (ours, peer) = match std::env::args().nth(1).as_deref() {
-        Some("process") => process(dir.path()).await?,
+        Some("process") => process(dir.path(), Job::new("/bin/true")).await?,
+        Some("unconfined") => process(dir.path(), Job::new("/bin/true").unconfined()).await?,
         Some("module") => module(dir.path()).await?,
-        _ => return Err("usage: bench-jobs process|module".into()),
+        _ => return Err("usage: bench-jobs process|unconfined|module".into()),
     };
     println!("{ours:.1} {peer:.1}");
     Ok(())
 }
 
-async fn process(dir: &Path) -> Result<(f64, f64)> {
+async fn process(dir: &Path, job: Job) -> Result<(f64, f64)> {
     let executor = ProcessExecutor::new(ProcessOptions::new(dir.join("run")), Seams::system())?;
     let peer =
         measure(async || Ok(Command::new("/bin/true").output().await?.status.success())).await?;
-    let ours =
-        measure(async || Ok(Job::new("/bin/true").output(&executor).await?.status.success()))
-            .await?;
+    let ours = measure(async || Ok(job.output(&executor).await?.status.success())).await?;
     Ok((ours, peer))
 }
 

@@ -8,6 +8,7 @@ from servers import OURS
 
 ROWS = {
     "process": "job of `/bin/true`, beside `tokio::process`: µs of CPU",
+    "unconfined": "the same, unconfined: µs of CPU",
     "module": "job of a module, beside wasmtime's `InstancePre`: µs of CPU",
 }
 

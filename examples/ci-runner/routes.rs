@@ -1,12 +1,14 @@
 //! The service's own HTTP endpoints. They answer alike on every server.
 
 use crate::credits::{Credits, INITIAL};
-use axum::extract::{Path, State};
-use axum::http::StatusCode;
+use axum::extract::{Path, Request, State};
+use axum::http::{StatusCode, header::AUTHORIZATION};
+use axum::middleware::map_request;
 use axum::routing::{Router, get};
 use quorate::prelude::{Handle, ObjectKey};
 use quorate::server::access::{Tokens, User};
 use std::sync::Arc;
+use subtle::ConstantTimeEq;
 use tokio::net::TcpListener;
 
 type Answer = Result<String, (StatusCode, String)>;
@@ -15,6 +17,7 @@ pub(crate) fn routes(cluster: Handle) -> Router {
     Router::new()
         .route("/credits/{team}", get(credits))
         .route("/log/{build}", get(log))
+        .route_layer(map_request(authenticate))
         .with_state(cluster)
 }
 
@@ -23,11 +26,20 @@ pub(crate) async fn listener() -> std::io::Result<TcpListener> {
     TcpListener::bind(std::env::var("CI_LISTEN").as_deref().unwrap_or("127.0.0.1:8080")).await
 }
 
-/// Whoever shows the token in `CI_ADMIN_TOKEN` may do everything through the mounted API.
+/// Whoever shows this token may use these routes, and do everything through the mounted API. Without it, nobody may.
+fn token() -> Option<String> {
+    std::env::var("CI_ADMIN_TOKEN").ok().filter(|token| !token.is_empty())
+}
+
 pub(crate) fn administrator() -> Arc<Tokens> {
-    let token = std::env::var("CI_ADMIN_TOKEN").into_iter().filter(|token| !token.is_empty());
     let user = User::new("admin").with_group("system:masters");
-    Arc::new(token.fold(Tokens::new(), |all, token| all.with(token, user.clone())))
+    Arc::new(token().map_or_else(Tokens::new, |token| Tokens::new().with(token, user)))
+}
+
+async fn authenticate(request: Request) -> Result<Request, StatusCode> {
+    let shown = request.headers().get(AUTHORIZATION).map_or(&[][..], |it| it.as_bytes());
+    let is_right = token().is_some_and(|it| shown.ct_eq(format!("Bearer {it}").as_bytes()).into());
+    if is_right { Ok(request) } else { Err(StatusCode::UNAUTHORIZED) }
 }
 
 async fn credits(State(cluster): State<Handle>, Path(team): Path<String>) -> Answer {

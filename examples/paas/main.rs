@@ -1,8 +1,9 @@
-//! A small platform. Start it on each machine, and `PUT` apps to any of them. Its API trusts every caller.
+//! A small platform. Start it on each machine, and `PUT` apps to any of them. Every request needs `PAAS_TOKEN`.
 
 use axum::body::{Body, Bytes};
-use axum::extract::{Path, State};
-use axum::http::StatusCode;
+use axum::extract::{Path, Request, State};
+use axum::http::{StatusCode, header::AUTHORIZATION};
+use axum::middleware::map_request_with_state;
 use axum::response::{Redirect, Result};
 use axum::routing::{Router, any, get};
 use quorate_process::{ProcessExecutor, ProcessOptions};
@@ -13,6 +14,7 @@ use quorate_runtime::workloads::{Workload, WorkloadStatus, Workloads};
 use quorate_runtime::{Instance, TaskError};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use subtle::ConstantTimeEq;
 
 #[derive(Default, serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -24,6 +26,8 @@ struct App {
     secrets: BTreeMap<String, String>,
     /// Directories of the machine that it may use.
     volumes: Vec<String>,
+    /// Gives a process the platform's own rights.
+    unconfined: bool,
     replicas: Option<u32>,
     /// Makes it a cron job.
     schedule: Option<String>,
@@ -33,6 +37,7 @@ struct App {
 
 fn workload(name: String, app: App) -> Workload {
     let job = Job::new(app.image).runtime_class(app.runtime.as_deref().unwrap_or("process"));
+    let job = if app.unconfined { job.unconfined() } else { job };
     let job = app.env.into_iter().fold(job, |job, (key, value)| job.env(key, value));
     let job = app.volumes.iter().fold(job, |job, dir| job.mount(TaskMount::new(dir, dir)));
     let program =
@@ -75,6 +80,12 @@ async fn visit(apps: State<Workloads>, Path(name): Path<String>) -> Result<Redir
     Ok(Redirect::temporary(&format!("http://{endpoint}/")))
 }
 
+async fn authenticate(State(token): State<String>, request: Request) -> Result<Request> {
+    let shown = request.headers().get(AUTHORIZATION).map_or(&[][..], |it| it.as_bytes());
+    let is_right = bool::from(shown.ct_eq(format!("Bearer {token}").as_bytes()));
+    if is_right { Ok(request) } else { Err(StatusCode::UNAUTHORIZED.into()) }
+}
+
 fn status(apps: &Workloads, name: &str) -> Result<WorkloadStatus> {
     Ok(apps.status(name).map_err(failed)?.ok_or(StatusCode::NOT_FOUND)?)
 }
@@ -88,6 +99,8 @@ fn failed(error: quorate_runtime::Error) -> (StatusCode, String) {
 
 #[tokio::main]
 async fn run(http: &str, dir: &str, runtimes: &[String]) -> Result<(), TaskError> {
+    let token = std::env::var("PAAS_TOKEN").ok().filter(|token| !token.is_empty());
+    let token = token.ok_or("set PAAS_TOKEN: whoever shows it may run programs here")?;
     let processes =
         |name| ProcessExecutor::new(ProcessOptions::new(format!("{dir}/{name}")), Seams::system());
     let mut supervisor = SupervisorOptions::new(format!("{dir}/supervisor"));
@@ -115,6 +128,7 @@ async fn run(http: &str, dir: &str, runtimes: &[String]) -> Result<(), TaskError
             .route("/apps/{name}", get(show).put(deploy).delete(remove))
             .route("/apps/{name}/logs", get(logs))
             .route("/{name}", any(visit))
+            .layer(map_request_with_state(token, authenticate))
             .with_state(instance.workloads().await?);
         Ok(axum::serve(listener, routes).with_graceful_shutdown(instance.shutdown_signal()).await?)
     });

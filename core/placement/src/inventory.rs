@@ -194,12 +194,12 @@ impl Reservation {
         &self.devices
     }
 
-    /// The environment variables that name them to a program: `QUORATE_DEVICES_GPU=0,1`, for example.
-    pub fn variables(&self) -> impl Iterator<Item = (String, String)> {
-        self.devices.iter().map(|(resource, names)| {
-            let suffix = resource.replace(|letter: char| !letter.is_ascii_alphanumeric(), "_");
-            (format!("QUORATE_DEVICES_{}", suffix.to_ascii_uppercase()), names.join(","))
-        })
+    /// The same, and no names for each other resource of which the instance offers devices.
+    #[must_use]
+    pub fn devices_of_all_resources(&self) -> Devices {
+        let accounts = self.inventory.ledger.accounts.borrow();
+        let offered = accounts.devices.keys().map(|resource| (resource.clone(), Vec::new()));
+        offered.chain(self.devices.clone()).collect()
     }
 }
 
@@ -315,7 +315,7 @@ mod tests {
         let inventory = inventory();
         let first = inventory.account("a").admit(&needs(&[("cpu", 600), ("gpu", 2)])).unwrap();
         assert_eq!(*first.devices(), gpus(&["x", "y"]));
-        assert!(first.variables().eq([("QUORATE_DEVICES_GPU".into(), "x,y".into())]));
+        assert_eq!(first.devices_of_all_resources()["gpu"], ["x", "y"]);
         let large = needs(&[("cpu", 400), ("gpu", 2), ("memory", u64::MAX)]);
         let shortage = inventory.admit(&large).unwrap_err();
         assert_eq!(shortage.to_string(), "it needs 2 of gpu, and 1 of 3 are free");

@@ -10,11 +10,11 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 const WAIT_LIMIT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The body of a response with the status 200. It follows a redirect.
-pub async fn request(method: &str, url: &str, body: &str) -> Result<String, BoxError> {
-    let mut response = exchange(method, url, body).await?;
+/// The body of a response with the status 200. It follows a redirect, without the token.
+pub async fn request(method: &str, url: &str, token: &str, body: &str) -> Result<String, BoxError> {
+    let mut response = exchange(method, url, token, body).await?;
     if let Some(location) = response.lines().find_map(|line| line.strip_prefix("location: ")) {
-        response = exchange(method, location, body).await?;
+        response = exchange(method, location, "", body).await?;
     }
     let (head, body) = response.split_once("\r\n\r\n").ok_or("no response")?;
     match head.split(' ').nth(1).ok_or("no status")? {
@@ -24,11 +24,11 @@ pub async fn request(method: &str, url: &str, body: &str) -> Result<String, BoxE
 }
 
 /// One exchange of HTTP/1.0, in which the body ends with the connection.
-async fn exchange(method: &str, url: &str, body: &str) -> Result<String, BoxError> {
+async fn exchange(method: &str, url: &str, token: &str, body: &str) -> Result<String, BoxError> {
     let (address, path) = url.trim_start_matches("http://").split_once('/').ok_or("no path")?;
     let length = body.len();
     let request = format!(
-        "{method} /{path} HTTP/1.0\r\nhost: {address}\r\ncontent-length: {length}\r\n\r\n{body}"
+        "{method} /{path} HTTP/1.0\r\nhost: {address}\r\nauthorization: Bearer {token}\r\ncontent-length: {length}\r\n\r\n{body}"
     );
     let exchanged = async {
         let mut stream = TcpStream::connect(address).await?;

@@ -3,8 +3,10 @@
 #![allow(clippy::print_stdout, reason = "an example speaks to a person")]
 
 use platform::{Addresses, BoxError, Platform, Signal};
-use quorate_runtime::seams::Moment;
-use serde_json::json;
+use quorate_process::{ProcessExecutor, ProcessOptions};
+use quorate_runtime::executor::Executor;
+use quorate_runtime::seams::{Moment, Seams};
+use serde_json::{Value, json};
 use std::process::ExitCode;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -33,6 +35,14 @@ async fn play() -> Result<(), BoxError> {
     let program = std::env::current_exe()?.with_file_name("paas");
     let hello = program.with_file_name("paas-hello");
     let mut platform = Platform::new(program, Addresses::on_loopback(5)?)?;
+    let processes =
+        ProcessExecutor::new(ProcessOptions::new(platform.dir().join("probe")), Seams::system())?;
+    let unconfined = processes.capabilities().refuses_confined;
+    if unconfined {
+        println!("    This machine cannot confine programs, so the app runs unconfined.");
+    }
+    let app =
+        |env: Value| json!({"image": hello, "env": env, "replicas": 3, "unconfined": unconfined});
     let mut step_began = Moment::now();
     let mut report = |text: String| {
         println!("    ok {:6.2} s  {text}", (Moment::now() - step_began).as_secs_f64());
@@ -44,33 +54,27 @@ async fn play() -> Result<(), BoxError> {
     for instance in 0..5 {
         platform.serving(instance).await?;
     }
-    platform
-        .deploy("web", &json!({"image": hello, "env": {"GREETING": "one"}, "replicas": 3}))
-        .await?;
+    platform.deploy("web", &app(json!({"GREETING": "one"}))).await?;
     let replicas = platform.ready("web").await?;
     report(format!(
         "[1/4] start five instances, and deploy an app: it runs on {:?}",
         instances(&replicas)
     ));
 
-    platform
-        .deploy("web", &json!({"image": hello, "env": {"GREETING": "two"}, "replicas": 3}))
-        .await?;
+    platform.deploy("web", &app(json!({"GREETING": "two"}))).await?;
     let replicas = platform.ready("web").await?;
     let answer = platform.ask("GET", "/web", "").await?;
     report(format!("[2/4] update it, one healthy replica at a time: it answers {answer:?}"));
 
     // Without its greeting, the app exits.
-    platform.deploy("web", &json!({"image": hello, "replicas": 3})).await?;
+    platform.deploy("web", &app(json!({}))).await?;
     let status = platform.status("web", |status| status["state"] == "Failed").await?;
     report(format!(
         "[3/4] deploy a broken version: {}",
         status["message"].as_str().unwrap_or_default()
     ));
 
-    platform
-        .deploy("web", &json!({"image": hello, "env": {"GREETING": "two"}, "replicas": 3}))
-        .await?;
+    platform.deploy("web", &app(json!({"GREETING": "two"}))).await?;
     let victim = replicas[0].0;
     platform.stop(victim, Signal::KILL).await?;
     platform.start(victim)?;

@@ -49,6 +49,7 @@ pub struct Platform {
     /// The instance that gets the requests.
     pub contact: usize,
     secret: Secret,
+    token: String,
     processes: BTreeMap<usize, Child>,
     data: TempDir,
 }
@@ -64,6 +65,7 @@ impl Platform {
             addresses,
             contact: 0,
             secret: Secret::generate(),
+            token: Secret::generate().expose().to_string(),
             processes: BTreeMap::new(),
             data,
         })
@@ -84,6 +86,7 @@ impl Platform {
             .arg(http.to_string())
             .arg(dir.join("apps"))
             .args(&self.runtimes)
+            .env("PAAS_TOKEN", &self.token)
             .env("QUORATE_NAME", instance.to_string())
             .env("QUORATE_DATA_DIR", dir.join("store"))
             .env("QUORATE_ADDRESS", cluster.to_string())
@@ -122,7 +125,13 @@ impl Platform {
 
     /// Makes one request of the contact.
     pub async fn ask(&self, method: &str, path: &str, body: &str) -> Result<String, BoxError> {
-        request(method, &format!("http://{}{path}", self.addresses[self.contact].http), body).await
+        request(
+            method,
+            &format!("http://{}{path}", self.addresses[self.contact].http),
+            &self.token,
+            body,
+        )
+        .await
     }
 
     /// Creates or changes an app.
@@ -161,7 +170,7 @@ impl Platform {
 
     async fn gone_from(&self, instance: usize, name: &str) -> Result<(), BoxError> {
         let url = format!("http://{}/apps/{name}", self.addresses[instance].http);
-        retry(async || match request("GET", &url, "").await {
+        retry(async || match request("GET", &url, &self.token, "").await {
             Err(error) if error.to_string().starts_with("status 404") => Ok(()),
             other => Err(format!("{url}: {other:?}").into()),
         })
@@ -176,7 +185,7 @@ pub async fn ask_replicas(status: &Value) -> Result<Vec<(usize, String)>, BoxErr
     for allocation in allocations.iter().filter(|it| it["program"]["is_healthy"] == true) {
         let address = allocation["program"]["ports"]["http"].as_str().ok_or("no port")?;
         let instance = allocation["instance"].as_str().ok_or("no instance")?.parse()?;
-        answers.push((instance, request("GET", &format!("http://{address}/"), "").await?));
+        answers.push((instance, request("GET", &format!("http://{address}/"), "", "").await?));
     }
     answers.sort();
     Ok(answers)

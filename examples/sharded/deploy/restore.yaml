@@ -7,10 +7,11 @@ spec:
   # A second restore would discard what was written since the first.
   restartPolicy: Never
   terminationGracePeriodSeconds: 60
-  securityContext: {runAsNonRoot: true, fsGroup: 65532}
+  securityContext: {runAsNonRoot: true, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
   initContainers:
     - name: restore
       image: sharded:1
+      securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
       imagePullPolicy: Never
       args: [restore, $(BACKUP), --yes]
       envFrom: [{configMapRef: {name: sharded}}, {secretRef: {name: sharded}}, {secretRef: {name: sharded-backups}}]
@@ -23,6 +24,7 @@ spec:
   containers:
     - name: sharded
       image: sharded:1
+      securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
       imagePullPolicy: Never
       envFrom: [{configMapRef: {name: sharded}}, {secretRef: {name: sharded}}, {secretRef: {name: sharded-backups}}]
       env:

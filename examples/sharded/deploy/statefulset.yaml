@@ -30,12 +30,13 @@ spec:
     spec:
       # The hook's 5 s, and 46 s for the longest stop with the default limits.
       terminationGracePeriodSeconds: 60
-      securityContext: {runAsNonRoot: true, fsGroup: 65532}
+      securityContext: {runAsNonRoot: true, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       topologySpreadConstraints:
         - {topologyKey: kubernetes.io/hostname, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: sharded}}}
       containers:
         - name: sharded
           image: sharded:1
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           # Remove this for an image in a registry.
           imagePullPolicy: Never
           envFrom: [{secretRef: {name: sharded}}]

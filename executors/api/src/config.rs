@@ -121,6 +121,20 @@ pub struct TaskConfig {
     /// [`no_network`](crate::Capabilities::no_network).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub no_network: bool,
+    /// The task must not reach the program that runs it. An executor whose tasks otherwise share the files and
+    /// processes of their machine keeps the task apart from these, or refuses the task.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub confined: bool,
+    /// A container gets a network of its own, from which it can call out. The ports in `serves` are published at their
+    /// addresses; see [`own_networks`](crate::Capabilities::own_networks).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub own_network: bool,
+    /// A container is in the machine's network, whichever network its executor would choose otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub host_network: bool,
+    /// Devices that the executor looks up, by their names in the Container Device Interface, such as `nvidia.com/gpu=0`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cdi_devices: Vec<String>,
     /// Settings that only its executor understands; see [`options`](crate::Capabilities::options).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub options: BTreeMap<String, String>,
@@ -181,6 +195,10 @@ impl TaskConfig {
             strict_groups: false,
             unmasked_proc: false,
             no_network: false,
+            confined: false,
+            own_network: false,
+            host_network: false,
+            cdi_devices: Vec::new(),
             options: BTreeMap::new(),
             job_timeout: None,
         }

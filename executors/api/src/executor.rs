@@ -85,6 +85,12 @@ pub struct Capabilities {
     pub unmasked_proc: bool,
     /// [`TaskConfig::no_network`] is enforced.
     pub no_network: bool,
+    /// Its tasks are containers, to which [`TaskConfig::own_network`] applies. Other tasks listen in the machine's network.
+    pub own_networks: bool,
+    /// It refuses tasks with [`TaskConfig::own_network`], because this machine lacks what they need.
+    pub refuses_own_network: bool,
+    /// It refuses tasks that are [confined](TaskConfig::confined), because the kernel does not let it confine them.
+    pub refuses_confined: bool,
     /// [`Executor::signal`] works.
     pub signals: bool,
     /// The executor has an [`Executor::start_job`] of its own, so it runs jobs even without
@@ -230,7 +236,7 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
 
     /// Like [`Executor::start`], but the task and all its descendants are killed at a deadline,
     /// whatever has happened to the agent by then. The deadline is a time since the machine's boot,
-    /// suspension included: a value of `quorate_seams::Clock::boot_time`. Optional:
+    /// suspension included: a value of [`Executor::boot_time`]. Optional:
     /// [`Capabilities::deadlines`].
     ///
     /// # Errors
@@ -238,6 +244,11 @@ pub trait Executor: Send + Sync + std::fmt::Debug + 'static {
     /// and as for [`Executor::start`].
     async fn start_until(&self, task: &TaskId, _deadline: Duration) -> Result<Started, Error> {
         Err(unsupported(self.kind(), "a deadline for", task))
+    }
+
+    /// The present time on the clock of its deadlines; by default that of the machine.
+    fn boot_time(&self) -> Duration {
+        quorate_seams::SystemClock::shared().boot_time().0
     }
 
     /// Postpones the deadlines of a pod's running tasks. A later deadline stays. Succeeds if no task

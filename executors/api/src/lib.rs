@@ -25,6 +25,8 @@ compile_error!(
 );
 
 #[doc(hidden)]
+pub mod cdi;
+#[doc(hidden)]
 pub mod cgroup;
 mod check;
 mod config;
@@ -43,9 +45,13 @@ mod job;
 mod ledger;
 mod lines;
 mod log;
+#[doc(hidden)]
+pub mod machine;
 pub mod memory;
 mod mount;
 mod node;
+#[doc(hidden)]
+pub mod nvidia;
 mod observed;
 #[doc(hidden)]
 pub mod pause;
@@ -70,6 +76,8 @@ pub use check::is_plain_name;
 pub use config::{TaskConfig, TaskResources};
 pub use descriptor::Descriptor;
 pub use device::{DeviceNode, OciHook};
+#[doc(hidden)]
+pub use disk::is_disk_full;
 pub use disk::{disk_usage, inode_usage, label_tree, remove_tree, share_tree, tree_usage};
 pub use error::Error;
 pub use exec::{ExecConfig, ExecEvent, ExecInput, ExecResize, ExecSession, TerminalSize};
@@ -80,8 +88,8 @@ pub use hints::Hints;
 pub use image_name::ImageName;
 pub use isolation::{MountPropagation, NamespaceMode, Sysctl, SysctlNamespace};
 pub use job::{
-    Child, ExitStatus, Job, JobControl, JobError, JobErrorKind, JobEvent, JobSession, JobSpec,
-    Output, Runner,
+    Child, ExitStatus, HostAccess, Job, JobControl, JobError, JobErrorKind, JobEvent, JobSession,
+    JobSpec, Output, Runner,
 };
 #[doc(hidden)]
 pub use job::{START_ON_ATTACH, WAITING_FOR_ATTACH, detach_job};

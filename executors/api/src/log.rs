@@ -72,6 +72,12 @@ impl LogFile {
         aside.chain([path.to_owned()]).filter(|part| part.try_exists().unwrap_or(true)).collect()
     }
 
+    /// The names that the files of a log can have, newest first. A rotation moves each file to the next of them.
+    #[doc(hidden)]
+    pub fn names(path: &Path) -> impl Iterator<Item = PathBuf> {
+        std::iter::once(path.to_owned()).chain((1..FILES).map(|number| aside(path, number)))
+    }
+
     /// Appends formatted lines: all of them or none.
     ///
     /// # Errors

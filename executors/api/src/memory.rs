@@ -19,6 +19,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Once;
 
+const ROOT_PREFIX: &str = "quorate-memory-";
 const TMPFS_MAGIC: i128 = 0x0102_1994;
 /// The entries of a directory in memory: its contents, a link to the link that leads to them, and
 /// the mount namespace in which that has this path.
@@ -35,13 +36,21 @@ pub fn roots() -> Vec<PathBuf> {
     // Every user is the root of their own namespaces. Directories may exist under either ID.
     let own = geteuid().as_raw();
     let users = crate::rootless::outer_root().filter(|outer| own == 0 && *outer != 0);
-    let names = users.into_iter().chain([own]).map(|user| format!("quorate-memory-{user}"));
+    let names = users.into_iter().chain([own]).map(|user| format!("{ROOT_PREFIX}{user}"));
     let mut bases: Vec<PathBuf> = bases.iter().filter_map(|it| fs::canonicalize(it).ok()).collect();
     // Secrets may contain scripts, and some distributions mount `/run` with `noexec`.
     bases.sort_by_cached_key(|base| {
         statvfs(base).is_ok_and(|found| found.f_flag.contains(StatVfsMountFlags::NOEXEC))
     });
     names.flat_map(|name| bases.iter().map(move |base| base.join(&name))).collect()
+}
+
+/// Whether a path lies in one of the [`roots`].
+#[doc(hidden)]
+#[must_use]
+pub fn contains(path: &Path) -> bool {
+    path.to_string_lossy().contains(ROOT_PREFIX)
+        && roots().iter().any(|root| path.starts_with(root))
 }
 
 /// Makes `path` a link to a directory in memory, unless it is one already. Its parent must exist.

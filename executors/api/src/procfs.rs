@@ -113,16 +113,37 @@ fn children(parent: i32) -> io::Result<Vec<Process>> {
 
 /// All processes.
 fn scan() -> Vec<Process> {
-    let Ok(entries) = fs::read_dir("/proc") else { return Vec::new() };
-    entries
-        .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
-        .filter_map(Process::read)
-        .collect()
+    list().unwrap_or_default()
+}
+
+fn list() -> io::Result<Vec<Process>> {
+    let pids =
+        fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+    Ok(pids.filter_map(Process::read).collect())
 }
 
 /// Kills the descendants of a process. One call may not be enough, so repeat it until there are none.
 pub fn kill_descendants(root: i32, except: &[i32]) {
     kill_all(|| descendants(root, except));
+}
+
+/// The living processes of the session that a process has begun, with their descendants. Empty if the leader's ID belongs to
+/// a later process by now.
+///
+/// # Errors
+/// The processes cannot be listed.
+pub fn session_of(leader: i32, ticks: Option<u64>) -> io::Result<Vec<Process>> {
+    let all = list()?;
+    if all.iter().any(|it| it.pid == leader && ticks.is_some_and(|ticks| ticks != it.ticks)) {
+        return Ok(Vec::new());
+    }
+    let mut found: Vec<_> = all.iter().copied().filter(|it| it.session == leader).collect();
+    let outside = |parent| {
+        all.iter().copied().filter(|it| it.parent == parent && it.session != leader).collect()
+    };
+    found.extend(found.clone().iter().flat_map(|member| walk(member.pid, &[], outside)));
+    found.retain(|process| !process.zombie);
+    Ok(found)
 }
 
 /// Kills a command with its descendants, and the sessions that they have created, where its orphans
@@ -148,7 +169,7 @@ fn family(command: Process, mut rest: Vec<Process>) -> Vec<Process> {
 }
 
 /// Stops processes until no new ones appear, so that none can escape by forking, and then kills them.
-fn kill_all(find: impl Fn() -> Vec<Process>) {
+pub fn kill_all(find: impl Fn() -> Vec<Process>) {
     let mut seen = HashSet::new();
     let mut stopped = Vec::new();
     for _ in 0..FREEZE_ROUNDS {

@@ -64,6 +64,8 @@ pub enum Need {
     Signals,
     /// [`Capabilities::no_network`].
     NoNetwork,
+    /// [`Capabilities::own_networks`], on a machine that has what they need.
+    OwnNetworks,
 }
 
 impl Need {
@@ -92,6 +94,7 @@ impl Need {
             Self::AttachBeforeStart => capabilities.attach_before_start,
             Self::Signals => capabilities.signals,
             Self::NoNetwork => capabilities.no_network,
+            Self::OwnNetworks => capabilities.own_networks && !capabilities.refuses_own_network,
             Self::Files => subject.shares_files,
             Self::Processes => subject.shares_processes,
             Self::Network => subject.shares_network,

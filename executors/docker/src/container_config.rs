@@ -32,9 +32,20 @@ pub(crate) fn of(spec: &TaskConfig, options: &DockerOptions) -> Result<Container
         "none".to_owned()
     } else if spec.sandbox {
         sandbox()
+    } else if spec.own_network && options.network == "host" {
+        "bridge".to_owned()
+    } else if spec.host_network {
+        "host".to_owned()
     } else {
         options.network.clone()
     };
+    let published = if spec.own_network { spec.serves.clone() } else { Vec::new() };
+    if !published.is_empty() && (network == "none" || network.starts_with("container:")) {
+        let reason = format!(
+            "nothing could reach them in the network {network}, which `DockerOptions::network` names"
+        );
+        return Err(spec.invalid("ports", reason));
+    }
     spec.check_sysctls(|namespace| match namespace {
         SysctlNamespace::Network => spec.sandbox,
         _ => spec.ipc_namespace != NamespaceMode::Node,
@@ -64,6 +75,8 @@ pub(crate) fn of(spec: &TaskConfig, options: &DockerOptions) -> Result<Container
         stop_signal: spec.stop_signal,
         host_name: spec.host_name.clone(),
         network,
+        published,
+        cdi_devices: Vec::new(),
         // If the container shares another one's processes, that one already has an init process.
         init: options.init && processes.is_none(),
         processes,

@@ -2,6 +2,7 @@
 
 use crate::calls::{Calls, KIND, engine_error};
 use crate::deadlines::{self, Deadlines};
+use crate::devices;
 use crate::engine::{
     Client, Container, Enforced, Engine, EngineError, EngineInfo, EngineResult, Phase, Terminal,
 };
@@ -325,6 +326,7 @@ impl Executor for DockerExecutor {
         capabilities.usage = true;
         capabilities.deadlines = self.has_deadlines;
         capabilities.no_network = true;
+        capabilities.own_networks = true;
         capabilities.signals = true;
         capabilities.start_job = true;
         capabilities.namespaces = true;
@@ -377,7 +379,19 @@ impl Executor for DockerExecutor {
     }
 
     async fn create_task(&self, spec: &TaskConfig) -> Result<(), Error> {
+        if spec.host_network
+            && !spec.serves.is_empty()
+            && self.info().rootless
+            && !self.info().is_podman
+        {
+            let reason = "nothing could reach them, because a rootless engine has a `host` network of its own: remove `host_network`";
+            return Err(spec.invalid("ports", reason));
+        }
+        let mut spec = spec.clone();
+        let cdi_devices = devices::resolve(&mut spec).await?;
+        let spec = &spec;
         let mut container_config = container_config::of(spec, &self.shared.options)?;
+        container_config.cdi_devices = cdi_devices;
         container_config.cgroup_parent = self.shared.pod_groups.parent(&spec.id.pod);
         self.shared.check_user(spec).await?;
         if let (None, Some(group)) = (spec.security.user, spec.security.group) {
@@ -414,6 +428,10 @@ impl Executor for DockerExecutor {
     async fn start_until(&self, task: &TaskId, deadline: Duration) -> Result<Started, Error> {
         self.check_deadlines().await?;
         self.start_task(task, Some(deadline)).await
+    }
+
+    fn boot_time(&self) -> Duration {
+        self.shared.calls.clock.boot_time().0
     }
 
     async fn extend_deadline(&self, pod: &Uid, deadline: Duration) -> Result<(), Error> {

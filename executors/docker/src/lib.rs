@@ -39,6 +39,7 @@ mod calls;
 mod completeness;
 mod container_config;
 mod deadlines;
+mod devices;
 mod diagnosis;
 mod engine;
 mod engine_name;

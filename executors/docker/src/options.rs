@@ -20,7 +20,8 @@ pub struct DockerOptions {
     /// A directory for the executor's own records, one per node. It is created with mode 0700.
     pub dir: PathBuf,
     /// Network mode of the containers. The default is `host`: pods then have the addresses that the
-    /// agent assigns, as with plain processes.
+    /// agent assigns, as with plain processes. Jobs and workloads get `bridge` in place of `host`, unless they ask for
+    /// [`host_network`](quorate_executor::Job::host_network).
     pub network: String,
     /// When to pull the image of a job, or an image that is missing when a container is created. Otherwise pods have
     /// their own policy.

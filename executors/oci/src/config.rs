@@ -1,6 +1,6 @@
 //! Turns a task and its image into the `config.json` of the OCI runtime specification.
 
-use crate::{app_armor, privileges, se_linux, seccomp, user};
+use crate::{app_armor, network, privileges, se_linux, seccomp, user};
 use quorate_executor::{
     Error, MountPropagation, NamespaceMode, Seccomp, TaskConfig, TaskMount, in_user_namespace,
 };
@@ -91,7 +91,11 @@ pub(crate) fn add_name_files(spec: &mut TaskConfig) {
         if is_mounted(spec, Path::new(path)) {
             continue;
         }
-        let (Ok(text), copy) = (fs::read(path), spec.pod_dir.join(name)) else { continue };
+        let Ok(mut text) = fs::read(path) else { continue };
+        if spec.own_network && name == TaskConfig::RESOLV_CONF {
+            text = network::resolv_conf(&text);
+        }
+        let copy = spec.pod_dir.join(name);
         // Other containers may be reading it, or have made it as large as they like.
         let is_current = File::open(&copy).is_ok_and(|file| {
             let mut found = Vec::new();
@@ -191,7 +195,7 @@ pub(crate) fn of(
             "capabilities": { "bounding": names, "effective": names, "permitted": names },
             "noNewPrivileges": security.no_new_privileges,
         },
-        "mounts": kernel_mounts(security.privileged, spec.sandbox || spec.no_network),
+        "mounts": kernel_mounts(security.privileged, spec.sandbox || spec.no_network || spec.own_network),
         "linux": linux,
         "hooks": hooks,
         "annotations": annotations,

@@ -1,7 +1,8 @@
 //! The executor: it keeps images and writable layers, and leaves tasks to the shims.
 
-use crate::{OciOptions, config, requirements, root_copy};
+use crate::{OciOptions, config, network, requirements, root_copy};
 use futures::stream::BoxStream;
+use quorate_executor::cdi::Edits;
 use quorate_executor::{
     Capabilities, Error, Event, ExecConfig, ExecSession, Executor, Found, Health, JobSession,
     NamespaceMode, Observed, PodResources, Pull, PullPolicy, Started, Stop, TaskConfig, TaskId,
@@ -28,6 +29,7 @@ const HOST_NAME: &str = "hostname";
 pub struct OciExecutor {
     handler: &'static str,
     runtime: PathBuf,
+    pasta: Option<PathBuf>,
     /// Has a directory for each pod, with one for each task.
     containers: PathBuf,
     /// Whether containers get copies of their images instead of mounts of overlayfs.
@@ -75,7 +77,15 @@ impl OciExecutor {
             let _ = fs::remove_file(&link);
             symlink(&runtime, link).map_err(failed)?;
         }
-        Ok(Arc::new(Self { handler, runtime, containers, copies, images, shims }))
+        Ok(Arc::new(Self {
+            handler,
+            runtime,
+            pasta: network::find_pasta(),
+            containers,
+            copies,
+            images,
+            shims,
+        }))
     }
 
     /// Completes a task from its image, and creates the directory of its container.
@@ -83,7 +93,9 @@ impl OciExecutor {
         spec.check()?;
         let needs_overlay = (self.copies && spec.user_namespace)
             .then_some("`hostUsers: false` with a data directory that overlayfs cannot write to");
-        if let Some(what) = config::unsupported(spec).or(needs_overlay) {
+        let needs_pasta = (spec.own_network && self.pasta.is_none())
+            .then_some("a container's own network without pasta; call `Job::host_network`");
+        if let Some(what) = config::unsupported(spec).or(needs_overlay).or(needs_pasta) {
             return Err(Error::Unsupported { executor: self.handler, what: what.to_owned() });
         }
         let present = Pull { policy: PullPolicy::Never, logins: Vec::new() };
@@ -100,6 +112,10 @@ impl OciExecutor {
             move || images.pin(pod.as_str(), &image).and_then(|()| create_dir(&own, host_name));
         blocking("preparing a container's layers", provide).await?;
         let mut spec = spec.clone();
+        if !spec.cdi_devices.is_empty() {
+            let own = spec.clone();
+            blocking("reading CDI specs", move || Ok(Edits::of(&own))).await??.apply(&mut spec);
+        }
         let of_image = defaults.stop_signal.as_deref();
         let of_image = of_image.and_then(|name| name.parse().ok().or_else(|| signal_number(name)));
         spec.stop_signal = spec.stop_signal.or(of_image);
@@ -125,6 +141,10 @@ impl OciExecutor {
             },
             pod_users: spec.user_namespace,
             bidirectional: config::bidirectional(&spec),
+            pasta: match &self.pasta {
+                Some(pasta) if spec.own_network => Some(network::command(pasta, &spec)),
+                _ => None,
+            },
         };
         if self.copies {
             let layers = container.layers.clone();
@@ -170,6 +190,9 @@ impl Executor for OciExecutor {
         capabilities.exit_signals = false;
         capabilities.user_namespaces = true;
         capabilities.unmasked_proc = true;
+        capabilities.own_networks = true;
+        capabilities.refuses_own_network = self.pasta.is_none();
+        capabilities.refuses_confined = false;
         capabilities.security_modules = true;
         // There nobody can create device files.
         capabilities.devices = !in_user_namespace();
@@ -304,6 +327,10 @@ impl Executor for OciExecutor {
 
     async fn start_until(&self, task: &TaskId, deadline: Duration) -> Result<Started, Error> {
         self.shims.start_until(task, deadline).await
+    }
+
+    fn boot_time(&self) -> Duration {
+        self.shims.boot_time()
     }
 
     async fn extend_deadline(&self, pod: &Uid, deadline: Duration) -> Result<(), Error> {

@@ -22,6 +22,7 @@ mod app_armor;
 mod config;
 mod executor;
 mod former;
+mod network;
 mod options;
 mod privileges;
 mod requirements;

@@ -3,13 +3,13 @@
 use crate::cgroup::{Group, can_limit_pids};
 use crate::client::feed::Feed;
 use crate::client::job_shim::JobShim;
-use crate::client::pod::Pod;
+use crate::client::pod::{Pod, blocking};
 use crate::client::{job, session};
 use crate::options::ProcessOptions;
 use crate::os::usage;
 use crate::prepare::artifact::Fetched;
 use crate::prepare::resolve::shares;
-use crate::prepare::{groups, image, nsswitch, work_dir};
+use crate::prepare::{confine, devices, groups, identity, image, nsswitch, work_dir};
 use crate::procfs::Process;
 use crate::protocol::container::Container;
 use crate::protocol::convert::{KIND, idle};
@@ -161,6 +161,7 @@ impl ProcessExecutor {
         reply: oneshot::Sender<JobSession>,
     ) -> Result<(), Error> {
         if image::named_path(&spec.image).is_some()
+            && !spec.confined
             && spec.mounts.is_empty()
             && spec.security.user.is_none()
         {
@@ -182,6 +183,7 @@ impl ProcessExecutor {
         spec.env = Vec::new();
         spec.security = Default::default();
         spec.isolated = false;
+        spec.confined = false;
         for mount in &mut spec.mounts {
             mount.propagation.take_if(|_| container.bidirectional.contains(&mount.task_path));
         }
@@ -195,6 +197,14 @@ impl ProcessExecutor {
     /// Resolves a task, and creates the files that it needs.
     async fn launch(&self, spec: &TaskConfig) -> Result<Launch, Error> {
         let shared = &self.shared;
+        let mut spec = spec.clone();
+        if !spec.cdi_devices.is_empty() {
+            spec = blocking(move || devices::resolve(&mut spec).map(|()| spec)).await?;
+        }
+        if spec.confined {
+            confine::assign_user(&mut spec, &shared.features)?;
+        }
+        let spec = &spec;
         let fetched = Fetched::of(spec, shared).await?;
         let provided = |path| Image { path, is_provided: true };
         let image = match &fetched {
@@ -220,6 +230,7 @@ impl ProcessExecutor {
         } else if let Some(entry) = entry.filter(|_| spec.command.is_empty()) {
             image::keep_visible(&mut launch, &entry);
         }
+        confine::complete(&mut launch, spec)?;
         if launch.mount_namespace().is_some() {
             let added = nsswitch::mounts(spec);
             launch.mounts.extend(added.map_err(|error| Error::io("writing nsswitch.conf", error))?);
@@ -242,6 +253,9 @@ impl ProcessExecutor {
         }
         if i32::try_from(std::process::id()).ok().and_then(Process::read).is_none() {
             return Some("/proc is not readable; mount it".to_owned());
+        }
+        if quorate_executor::is_disk_full(dir) {
+            return Some(format!("the disk of the runtime directory {} is full", dir.display()));
         }
         let writable = rustix::fs::access(dir, rustix::fs::Access::WRITE_OK);
         let reason = writable.err()?;
@@ -282,6 +296,9 @@ impl Executor for ProcessExecutor {
         // Every pod has such files. They alone are no reason to put all tasks into user namespaces.
         capabilities.file_mounts = *privileged;
         capabilities.security = true;
+        let features = &self.shared.features;
+        capabilities.refuses_confined =
+            !features.has_identities() && !features.confines_without_root;
         capabilities.limits_cpu = controllers.limit_cpu();
         capabilities.limits_memory = controllers.memory.is_some();
         capabilities.limits_pids = controllers.pids.is_some();
@@ -371,7 +388,11 @@ impl Executor for ProcessExecutor {
         detach_job(task, |task, reply| async move {
             let pod = task.id.pod.clone();
             let is_fetched = image::named_path(&task.image).is_none();
+            let is_confined = task.confined;
             let outcome = self.run_job(task, reply).await;
+            if is_confined {
+                identity::release(&pod);
+            }
             if is_fetched {
                 self.shared.images.unpin(pod.as_str()).await;
             }
@@ -386,6 +407,10 @@ impl Executor for ProcessExecutor {
         } else {
             None
         }
+    }
+
+    fn boot_time(&self) -> Duration {
+        self.shared.seams.clock.boot_time().0
     }
 
     async fn extend_deadline(&self, pod: &Uid, deadline: Duration) -> Result<(), Error> {
@@ -420,6 +445,7 @@ impl Executor for ProcessExecutor {
         if is_plain_name(pod.as_str(), 64) {
             self.pod(pod).shutdown().await?;
             self.created.lock().retain(|task, _| task.pod != *pod);
+            identity::release(pod);
             self.shared.images.unpin(pod.as_str()).await;
             let (shared, pod) = (self.shared.clone(), pod.clone());
             spawn_blocking(move || shared.features.controllers.remove_groups(&pod)).await;

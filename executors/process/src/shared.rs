@@ -22,6 +22,8 @@ pub(crate) struct HostFeatures {
     pub(crate) privileged: bool,
     /// Tasks can have their own mounts in a user namespace, which requires no privileges.
     pub(crate) user_namespaces: bool,
+    /// Tasks can be confined in a user namespace, where they keep this process's user.
+    pub(crate) confines_without_root: bool,
     /// Landlock can restrict writes, which requires no privileges.
     pub(crate) landlock: bool,
     /// Pods can have their own networks.
@@ -47,8 +49,15 @@ impl Shared {
         let (cgroups, controllers) = Subtree::open(&options.cgroup, &options.dir);
         let (privileged, landlock, sandboxes) = (can_mount(), has_landlock(), can_sandbox());
         let user_namespaces = !privileged && options.shim.can_mount_unprivileged();
-        let features =
-            HostFeatures { privileged, user_namespaces, landlock, sandboxes, controllers };
+        let confines_without_root = options.shim.can_confine_without_root();
+        let features = HostFeatures {
+            privileged,
+            user_namespaces,
+            confines_without_root,
+            landlock,
+            sandboxes,
+            controllers,
+        };
         Self { options, seams, images, features, cgroups, turns }
     }
 

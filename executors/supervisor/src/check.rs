@@ -69,6 +69,10 @@ impl Check {
         matches!(self.action, Action::Command(_))
     }
 
+    pub(crate) fn only_connects(&self) -> bool {
+        matches!(self.action, Action::Tcp { .. })
+    }
+
     pub(crate) fn path(&self) -> Option<&str> {
         match &self.action {
             Action::Http { path, .. } => Some(path),

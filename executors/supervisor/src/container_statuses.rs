@@ -132,6 +132,11 @@ impl ContainerStatuses {
         Some(complete)
     }
 
+    /// Counts a task as unreachable until the next relist, whatever its executor has said.
+    pub(crate) fn doubt(&mut self, task: TaskId, reason: String) {
+        self.tasks.insert(task, Observed::Unreachable(reason));
+    }
+
     /// Records that a container is being started.
     pub fn start_began(&mut self, container: &str) {
         self.starting.insert(container.to_owned());

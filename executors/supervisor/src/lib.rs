@@ -72,7 +72,7 @@ pub mod unstable;
 pub use check::Check;
 pub use error::Error;
 #[doc(inline)]
-pub use logs::LogOptions;
+pub use logs::{LogChunk, LogOptions, LogPosition};
 #[doc(inline)]
 pub use machine::{RestartBackOff, RestartPolicy};
 pub use options::SupervisorOptions;

@@ -2,18 +2,21 @@
 
 use crate::machine::{ContainerPlan, PodPlan};
 use crate::probe::{ContainerProbes, Probe};
+use crate::supervisor::Extras;
 use crate::{Check, RestartPolicy};
-use quorate_executor::{Capabilities, Job, JobSpec, TaskConfig, TaskId, Uid};
+use quorate_executor::{Capabilities, HostAccess, Job, JobSpec, TaskConfig, TaskId, Uid};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// The name of a program's only task.
 pub(crate) const TASK: &str = "main";
 const MAX_PORTS: usize = 16;
+/// The most processes that the kernel allows.
+const MAX_PIDS: u64 = 1 << 22;
 const MAX_PORT_NAME_BYTES: usize = 32;
 
 /// A [`Job`] that is kept running, with its ports, health checks and secrets.
@@ -31,13 +34,29 @@ pub struct Program {
     readiness: Option<Check>,
     liveness: Option<Check>,
     secrets: BTreeMap<String, String>,
+    /// That of its job. `None` in what release 0.5 has stored, which runs with full access. That release ignores the field
+    /// here, and would refuse it within the job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    host_access: Option<HostAccess>,
+}
+
+/// What a machine has assigned to one run of a program.
+pub(crate) struct Assigned<'a> {
+    /// The address of its endpoints.
+    pub(crate) host: IpAddr,
+    pub(crate) ports: &'a BTreeMap<String, u16>,
+    pub(crate) extras: &'a Extras,
+    /// What its executor can do.
+    pub(crate) can: Capabilities,
 }
 
 impl Program {
     /// A program that is restarted after every exit.
     pub fn new(job: Job) -> Self {
+        let mut job = job.spec().clone();
         Self {
-            job: job.spec().clone(),
+            host_access: Some(std::mem::take(&mut job.host_access)),
+            job,
             restart: RestartPolicy::Always,
             grace_period: Duration::from_secs(10),
             ports: Vec::new(),
@@ -49,7 +68,8 @@ impl Program {
 
     /// Gives it a free port, for TCP and UDP, which it keeps over its restarts. The port `http` is in the variable
     /// `PORT_HTTP`, the first port also in `PORT`, and the address to listen on in `HOST`. In the command, the arguments
-    /// and the job's variables, `$(PORT_HTTP)`, `$(PORT)` and `$(HOST)` stand for these values.
+    /// and the job's variables, `$(PORT_HTTP)`, `$(PORT)` and `$(HOST)` stand for these values. A container's port is
+    /// published at the supervisor's address.
     pub fn port(mut self, name: impl Into<String>) -> Self {
         self.ports.push(name.into());
         self
@@ -88,6 +108,38 @@ impl Program {
         &self.job
     }
 
+    /// What it may reach of its machine.
+    #[must_use]
+    pub fn host_access(&self) -> HostAccess {
+        self.host_access.unwrap_or(HostAccess::FULL)
+    }
+
+    /// Whether it has full access only because release 0.5 has stored it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_of_release_0_5(&self) -> bool {
+        self.host_access.is_none()
+    }
+
+    /// Gives it the form of release 0.5, or the present one.
+    #[doc(hidden)]
+    pub fn set_of_release_0_5(&mut self, is_old: bool) {
+        self.host_access = (!is_old).then(|| self.host_access.unwrap_or_default());
+    }
+
+    /// Takes the access of a program that is the same except for its release, so that an upgrade replaces nothing.
+    #[doc(hidden)]
+    pub fn continue_as(&mut self, stored: &Self) {
+        let is_unchanged = match (self.host_access, stored.host_access) {
+            (Some(own), None) => own == HostAccess::default(),
+            (own, _) => own.is_none(),
+        };
+        let continued = Self { host_access: stored.host_access, ..self.clone() };
+        if is_unchanged && continued == *stored {
+            *self = continued;
+        }
+    }
+
     /// Whether it has secrets or logins.
     #[doc(hidden)]
     #[must_use]
@@ -114,6 +166,11 @@ impl Program {
         if distinct < self.ports.len() || distinct > MAX_PORTS {
             return Some(format!("it may have {MAX_PORTS} ports, each with a name of its own"));
         }
+        if self.job.no_network && !self.ports.is_empty() && !self.is_of_release_0_5() {
+            return Some(
+                "nothing could reach its ports, because its job has `no_network`".to_owned(),
+            );
+        }
         let id = TaskId { pod: Uid::from_stored("pod"), name: TASK.to_owned(), attempt: 0 };
         if self.job.image.is_empty() {
             return Some("its job names no program or image".to_owned());
@@ -131,7 +188,22 @@ impl Program {
         if !can.exec && self.checks().any(Check::runs_command) {
             return Some(format!("executor {executor} does not support checks that run a command"));
         }
-        self.job.check_for(executor, can).err().map(|error| error.to_string())
+        self.job_with_access().check_for(executor, can).err().map(|error| error.to_string())
+    }
+
+    fn job_with_access(&self) -> JobSpec {
+        let mut job = self.job.clone();
+        job.host_access = self.host_access();
+        job
+    }
+
+    /// Whether its ports are reached through a proxy, which accepts connections before the program listens.
+    pub(crate) fn is_behind_proxy(&self, can: Capabilities) -> bool {
+        can.own_networks && !self.host_access().network
+    }
+
+    pub(crate) fn has_tcp_check(&self) -> bool {
+        self.checks().any(Check::only_connects)
     }
 
     pub(crate) fn port_names(&self) -> &[String] {
@@ -174,50 +246,49 @@ impl Program {
         }
     }
 
-    /// One run, with its ports and secrets.
-    pub(crate) fn to_task(
-        &self,
-        id: TaskId,
-        dir: PathBuf,
-        host: IpAddr,
-        ports: &BTreeMap<String, u16>,
-    ) -> TaskConfig {
-        let mut task = self.job.task_config(id, dir);
-        let numbered = self.ports.iter().filter_map(|name| Some((name, *ports.get(name)?)));
+    /// One run, with its ports, devices and secrets.
+    pub(crate) fn to_task(&self, id: TaskId, dir: PathBuf, assigned: &Assigned<'_>) -> TaskConfig {
+        let Assigned { host, ports, extras, can } = *assigned;
+        let own_host = match host {
+            _ if !self.is_behind_proxy(can) => host,
+            IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+            IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+        };
         let mut variables = Vec::new();
-        for (name, port) in numbered {
+        let mut serves = Vec::new();
+        for (name, port) in self.ports.iter().filter_map(|name| Some((name, *ports.get(name)?))) {
             if variables.is_empty() {
-                variables.push(("HOST".to_owned(), host.to_string()));
+                variables.push(("HOST".to_owned(), own_host.to_string()));
                 variables.push(("PORT".to_owned(), port.to_string()));
             }
             let name = name.to_ascii_uppercase().replace('-', "_");
             variables.push((format!("PORT_{name}"), port.to_string()));
-            task.serves.push(SocketAddr::new(host, port));
+            serves.push(SocketAddr::new(host, port));
         }
-        let values = task.env.iter_mut().map(|(_, value)| value);
-        for text in task.command.iter_mut().chain(&mut task.args).chain(values) {
-            for (name, value) in &variables {
-                *text = text.replace(&format!("$({name})"), value);
-            }
-        }
+        variables.extend_from_slice(&extras.env);
+        let mut job = self.job_with_access();
+        job.assign(variables, &extras.devices);
+        let mut task = job.task_config(id, dir);
+        task.serves = serves;
         task.env.retain(|(name, _)| !self.secrets.contains_key(name));
         task.env.extend(self.secrets.clone());
-        add_variables(&mut task, variables);
         task.probe_paths = self.checks().filter_map(Check::path).map(str::to_owned).collect();
+        if self.is_of_release_0_5() {
+            // Its executor chooses the network, and it has all devices or none.
+            task.host_network = false;
+            if can.own_networks {
+                task.cdi_devices.clear();
+            }
+        }
+        if !task.confined && can.limits_pids && !can.own_networks {
+            // A limit gives it a control group, by which its processes are found if both of its helpers are killed.
+            task.resources.pids = task.resources.effective().pids.or(Some(MAX_PIDS));
+        }
         task
     }
 
     fn checks(&self) -> impl Iterator<Item = &Check> {
         self.readiness.iter().chain(&self.liveness)
-    }
-}
-
-/// Adds those variables that the task does not set itself.
-pub(crate) fn add_variables(task: &mut TaskConfig, variables: Vec<(String, String)>) {
-    for (name, value) in variables {
-        if task.env.iter().all(|(own, _)| *own != name) {
-            task.env.push((name, value));
-        }
     }
 }
 
@@ -249,15 +320,41 @@ mod tests {
         let program = program.secret("KEY", "$(PORT)");
         let ports = BTreeMap::from([("http".to_owned(), 80), ("admin-ui".to_owned(), 81)]);
         let id = TaskId { pod: Uid::from_stored("pod"), name: TASK.to_owned(), attempt: 0 };
-        let task = program.to_task(id, "/pod".into(), [10, 0, 0, 1].into(), &ports);
+        let extras = Extras::default();
+        let assigned = Assigned {
+            host: [10, 0, 0, 1].into(),
+            ports: &ports,
+            extras: &extras,
+            can: Capabilities::default(),
+        };
+        let task = program.to_task(id, "/pod".into(), &assigned);
         assert_eq!(task.args, ["10.0.0.1:80", "81", "$(OTHER)"]);
         let variables: Vec<_> =
             task.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
         assert_eq!(
             variables,
-            ["HOST=::", "KEY=$(PORT)", "PORT=80", "PORT_HTTP=80", "PORT_ADMIN_UI=81"]
+            ["HOST=::", "PORT=80", "PORT_HTTP=80", "PORT_ADMIN_UI=81", "KEY=$(PORT)"]
         );
         assert_eq!(task.serves[0].port(), 80);
+    }
+
+    #[test]
+    fn what_release_0_5_has_stored_keeps_its_access_until_it_is_changed() {
+        let program = || Program::new(Job::new("/bin/web"));
+        let mut row = serde_json::to_value(program()).unwrap();
+        row.as_object_mut().unwrap().remove("host_access").unwrap();
+        let stored: Program = serde_json::from_value(row).unwrap();
+        assert_eq!(stored.host_access(), HostAccess::FULL);
+
+        let mut same = program();
+        same.continue_as(&stored);
+        assert_eq!(same, stored);
+        let mut changed = program().port("http");
+        changed.continue_as(&stored);
+        assert_eq!(changed.host_access(), HostAccess::default());
+        let mut of_old_instance = stored.clone();
+        of_old_instance.continue_as(&program());
+        assert_eq!(of_old_instance, program());
     }
 
     #[test]
@@ -266,6 +363,7 @@ mod tests {
         for (faulty, wanted) in [
             (Program::new(Job::new("/bin/cat").stdin("a")), "input"),
             (Program::new(Job::new("")), "no program"),
+            (Program::new(Job::new("/bin/web").no_network()).port("http"), "`no_network`"),
             (program().port("HTTP"), "port \"HTTP\""),
             (program().port("a").port("a"), "a name of its own"),
             (program().check(Check::tcp("http")), "the port \"http\""),

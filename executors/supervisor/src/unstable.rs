@@ -1,3 +1,3 @@
 //! Unstable: only for Quorate's own crates.
 
-pub use crate::supervisor::{Entry, Extras};
+pub use crate::supervisor::{Entry, Extras, NodeHealth};

@@ -27,6 +27,8 @@ mod mutant;
 mod ports;
 mod random;
 mod runtime_clock;
+#[cfg(unix)]
+mod service_manager;
 pub mod sync;
 mod task;
 mod thread;

@@ -1,5 +1,7 @@
 //! Unstable: only for Quorate's own crates.
 
+#[cfg(unix)]
+pub use crate::service_manager::notify_service_manager;
 pub use crate::task::computing_takes_time;
 
 /// Whether the caller runs in a simulated [`World`](crate::World).

@@ -33,6 +33,7 @@ pub(super) fn pod_of(job: &JobSpec, namespace: &str) -> Result<Pod, JobError> {
         "spec": {
             "runtimeClassName": job.runtime_class,
             "nodeSelector": job.required_labels,
+            "hostNetwork": job.host_access.network.then_some(true),
             "restartPolicy": "Never",
             "activeDeadlineSeconds": deadline.and_then(|seconds| i32::try_from(seconds).ok()),
             "terminationGracePeriodSeconds": 1,

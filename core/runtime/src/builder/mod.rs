@@ -170,6 +170,24 @@ impl InstanceBuilder {
         self
     }
 
+    /// Offers what this machine has: the `cpu` and the `memory` that this process may use within its cgroup, and NVIDIA's GPUs as
+    /// `gpu`, by their UUIDs. A later call of [`offer`](Self::offer) replaces an amount.
+    #[cfg(feature = "jobs")]
+    pub fn offer_detected(mut self) -> Self {
+        use quorate_executor::{machine, nvidia};
+        if let Ok(cores) = std::thread::available_parallelism() {
+            self = self.offer("cpu", cores.get() as u64 * 1000);
+        }
+        if let Some(bytes) = machine::usable_memory() {
+            self = self.offer("memory", bytes.unsigned_abs());
+        }
+        let gpus = nvidia::gpus();
+        if gpus.is_empty() {
+            return self;
+        }
+        self.offer_devices(nvidia::RESOURCE, gpus.into_iter().map(|gpu| gpu.uuid))
+    }
+
     /// How long its items wait for new owners after it has gone silent: 10 seconds by default, and
     /// at least one. It also gives them up itself if it reaches no leader for almost that long.
     pub fn lease(mut self, lease: Duration) -> Self {

@@ -7,6 +7,13 @@ use std::sync::atomic::Ordering;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
+/// Returns whether a service manager has got the message.
+fn notify(state: &str) -> bool {
+    let sent = quorate_seams::unstable::notify_service_manager(state);
+    sent.inspect_err(|error| tracing::warn!(%error, "cannot tell systemd about this instance"))
+        .unwrap_or(false)
+}
+
 /// SIGINT and SIGTERM. From the creation of the first, they no longer end the process by themselves.
 struct Signals {
     interrupt: Signal,
@@ -74,6 +81,8 @@ impl Instance {
     /// [`drain_timeout`](InstanceBuilder::drain_timeout), and it [shuts down](Self::shutdown). The
     /// drain includes tasks with a [`stop_guard`](Self::stop_guard). A second signal ends the stop at
     /// once, as a crash would.
+    ///
+    /// Under systemd with `Type=notify`, it reports when the instance is ready, and when it stops.
     ///
     /// From the first call on, these signals no longer end the process by themselves.
     ///
@@ -144,6 +153,18 @@ impl Instance {
         }
     }
 
+    /// Tells systemd what the instance waits for, and when it is ready. Never returns.
+    async fn announce_readiness<T>(&self) -> T {
+        #[cfg(feature = "raft")]
+        while let Some(reason) = self.monitor().subject().unreadiness()
+            && notify(&format!("STATUS=Not ready: {reason}"))
+        {
+            self.clock().sleep(std::time::Duration::from_millis(250)).await;
+        }
+        notify("READY=1\nSTATUS=Running");
+        pending().await
+    }
+
     /// Stops after a signal, a failure, or the end of the work. Either side can set `is_work_over`, and the work holds a
     /// receiver of it until it has been dropped.
     #[quorate_macros::boxed]
@@ -163,7 +184,9 @@ impl Instance {
             error = self.failed() => failure = Some(error),
             () = signals.next() => is_signalled = true,
             () = work_ends() => {}
+            never = self.announce_readiness() => never,
         }
+        notify("STOPPING=1\nSTATUS=Stopping");
         let stop = async {
             let finish_work = async {
                 if is_work_over.is_some() && self.shared.awaits_work.load(Ordering::Relaxed) {

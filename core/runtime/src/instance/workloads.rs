@@ -38,6 +38,12 @@ impl Instance {
         opening.map(|opening| opening.last_known_statuses()).unwrap_or_default()
     }
 
+    /// The warnings about machines and workloads that this instance last knew, each with advice.
+    pub(crate) fn last_known_workload_warnings(&self) -> Vec<(String, &'static str)> {
+        let opening = self.with_running(|running| running.workloads.clone()).ok().flatten();
+        opening.map(|it| it.last_known_warnings()).unwrap_or_default()
+    }
+
     /// Waits until a draining instance runs no workload.
     pub(super) async fn drain_workloads(&self, name: &str) -> Result<()> {
         match self.with_running(|running| running.workloads.clone())? {

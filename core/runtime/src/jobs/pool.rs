@@ -225,8 +225,12 @@ impl JobPool {
         let mut claim = Claim::new(&self.own, &instance.name, weight);
         let mut job = Box::new(job.clone());
         job.start_timeout = MIN_START_TIMEOUT.max(deadline - self.instance.clock().now());
-        let mut replies =
-            self.link.call(instance, &Request::Run { job, weight, ticket, needs }, &[]);
+        let host_access = std::mem::take(&mut job.host_access);
+        let mut replies = self.link.call(
+            instance,
+            &Request::Run { job, host_access, weight, ticket, needs },
+            &[],
+        );
         let name = &instance.name;
         match replies.next().await {
             Some(Ok((Reply::Started { id }, _))) => {

@@ -124,7 +124,8 @@ impl Server {
         let stopped = self.instance.stopped();
         let reply = match decode_request(request) {
             Ok((Request::Load, _)) => return only(&self.load()),
-            Ok((Request::Run { job, weight, ticket, needs }, _)) => {
+            Ok((Request::Run { mut job, host_access, weight, ticket, needs }, _)) => {
+                job.host_access = host_access;
                 return self
                     .run(*job, weight, ticket, needs)
                     .flatten_stream()
@@ -182,10 +183,7 @@ impl Server {
             Err(Some(resource)) => return only(&Reply::Lacking { resource }),
             Err(None) => return only(&Reply::Busy),
         };
-        for (name, value) in admitted.resources.variables() {
-            job.env.retain(|(other, _)| *other != name);
-            job.env.push((name, value));
-        }
+        job.assign(Vec::new(), &admitted.resources.devices_of_all_resources());
         let JobSession { input, events, cleanup, control, .. } =
             match self.owner.launch(&watched.executor, &job).await {
                 Ok(session) => session,

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use quorate_embedded::remote::too_old;
-use quorate_executor::{ExitRecord, JobControl, JobErrorKind, JobSpec};
+use quorate_executor::{ExitRecord, HostAccess, JobControl, JobErrorKind, JobSpec};
 use quorate_planner::unstable::Amounts;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -20,6 +20,9 @@ pub(super) enum Request {
     /// Answered by [`Reply::Busy`], [`Reply::Lacking`], [`Reply::Failed`], or [`Reply::Started`] and the job's events.
     Run {
         job: Box<JobSpec>,
+        /// That of the job. Release 0.5 gives every job full access, and would refuse the field within the job.
+        #[serde(default)]
+        host_access: HostAccess,
         weight: u64,
         /// Identifies the job's reservations, if it has any.
         ticket: u64,

@@ -15,6 +15,9 @@ pub(super) fn problems(survey: &Survey) -> Vec<Problem> {
             "Only the policy of the instance that plans counts. Outside of a rollout, give all instances the same",
         ));
     }
+    for (what, advice) in survey.findings.of_workloads.iter().take(MAX_PROBLEMS) {
+        problems.push(warning(what.clone(), advice));
+    }
     for (machine, used, budget) in &survey.findings.key_usage {
         if *used > budget / 5 * 4 {
             problems.push(warning(

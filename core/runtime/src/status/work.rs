@@ -30,6 +30,8 @@ pub(super) struct Findings {
     pub(super) reconcilers: BTreeMap<String, String>,
     /// The policies that another instance has otherwise, each with the name of such an instance.
     pub(super) policies: BTreeMap<String, String>,
+    /// The warnings about workloads and their machines, each with advice.
+    pub(super) of_workloads: Vec<(String, &'static str)>,
 }
 
 /// The items of one placement that are not as they should be.
@@ -48,6 +50,10 @@ impl Work {
         let comparison = instance.comparison();
         let findings = Findings {
             key_usage,
+            #[cfg(feature = "workloads")]
+            of_workloads: instance.last_known_workload_warnings(),
+            #[cfg(not(feature = "workloads"))]
+            of_workloads: Vec::new(),
             reconcilers: comparison.map(Comparison::reconcilers).unwrap_or_default(),
             policies: comparison.map(Comparison::differing_policies).unwrap_or_default(),
         };

@@ -7,8 +7,11 @@ use crate::error::WORKLOAD;
 use crate::{Client, Error, Fence, Instance, Mirror, Placement, Result, Stale};
 use bytes::Bytes;
 use futures::stream::BoxStream;
+use quorate_supervisor::{LogChunk, LogPosition};
 use std::fmt;
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The largest workload, encoded. A row holds a few versions of it.
 const MAX_BYTES: usize = 64 << 10;
@@ -23,6 +26,8 @@ pub struct Workloads {
     pub(super) mirror: Mirror<Tables>,
     /// Has no items, and only tells which instances have a supervisor.
     pub(super) members: Placement<u64, ()>,
+    /// Set once no instance of release 0.5 has been found.
+    pub(super) is_upgraded: Arc<AtomicBool>,
 }
 
 impl Workloads {
@@ -36,10 +41,13 @@ impl Workloads {
     pub async fn apply(&self, workload: &Workload) -> Result<()> {
         let invalid = |reason| Error::setting(WORKLOAD, format!("{:?}: {reason}", workload.name()));
         let now = self.instance.clock().wall().as_secs();
-        if let Some(fault) = workload.fault(now).or_else(|| self.fault_here(workload)) {
+        let mut stored = Box::new(workload.clone());
+        stored.program.set_of_release_0_5(false);
+        if let Some(fault) = stored.fault(now).or_else(|| self.fault_here(workload)) {
             return Err(invalid(fault));
         }
-        let command = Command::Apply(Box::new(workload.clone())).into();
+        stored.program.set_of_release_0_5(self.allows_release_0_5().await?);
+        let command = Command::Apply(stored).into();
         self.client.execute(command).await?.map_err(invalid)?;
         Ok(self.mirror.sync().await.map(drop)?)
     }
@@ -129,6 +137,30 @@ impl Workloads {
         logs::read(&self.instance, allocation, options, true)
     }
 
+    /// The output of an allocation up to now, in chunks that say where they end. It begins just after a position that an earlier
+    /// chunk of the allocation had, and goes on across rotations and restarts. Without a position, it begins where the
+    /// options say. If output after the position may have been deleted, the last item is an error that is not transient.
+    #[must_use]
+    pub fn log_chunks(
+        &self,
+        allocation: &AllocationStatus,
+        after: Option<LogPosition>,
+        options: LogOptions,
+    ) -> BoxStream<'static, Result<LogChunk>> {
+        logs::read_chunks(&self.instance, allocation, after, options, false)
+    }
+
+    /// Like [`log_chunks`](Self::log_chunks), but goes on with new output until the allocation has ended.
+    #[must_use]
+    pub fn follow_log_chunks(
+        &self,
+        allocation: &AllocationStatus,
+        after: Option<LogPosition>,
+        options: LogOptions,
+    ) -> BoxStream<'static, Result<LogChunk>> {
+        logs::read_chunks(&self.instance, allocation, after, options, true)
+    }
+
     #[quorate_macros::boxed]
     async fn changed_unless_stopped(&mut self) -> Result<()> {
         tokio::select! {
@@ -155,6 +187,18 @@ impl Workloads {
             Ok(_) => None,
             Err(error) => Some(error.to_string()),
         }
+    }
+
+    /// Whether rows have to keep the form that release 0.5 knows.
+    pub(super) async fn allows_release_0_5(&self) -> Result<bool> {
+        if self.is_upgraded.load(Ordering::Relaxed) {
+            return Ok(false);
+        }
+        let allows =
+            quorate_machine::unstable::allows_release_0_5(&*self.instance.unguarded_store())
+                .await?;
+        self.is_upgraded.store(!allows, Ordering::Relaxed);
+        Ok(allows)
     }
 
     pub(super) fn statuses_in(&self, rows: &Rows) -> Vec<WorkloadStatus> {

@@ -103,7 +103,13 @@ fn apply(state: &State<'_>, workload: Workload) -> Result<(), String> {
 }
 
 /// The record after a workload is applied; `None` if that changes nothing.
-pub(super) fn revise(stored: Option<Record>, workload: Workload) -> Result<Option<Record>, String> {
+pub(super) fn revise(
+    stored: Option<Record>,
+    mut workload: Workload,
+) -> Result<Option<Record>, String> {
+    if let Some(record) = stored.as_ref().filter(|record| !record.is_removing) {
+        workload.program.continue_as(&record.workload().program);
+    }
     let mut record = stored.unwrap_or_else(|| Record {
         sequence: entropy() >> 16,
         versions: BTreeMap::new(),

@@ -41,8 +41,8 @@ mod workload;
 
 pub use handle::Workloads;
 pub use quorate_supervisor::{
-    Check, LogOptions, Program, ProgramState, ProgramStatus, RestartBackOff, RestartPolicy,
-    SupervisorOptions,
+    Check, LogChunk, LogOptions, LogPosition, Program, ProgramState, ProgramStatus, RestartBackOff,
+    RestartPolicy, SupervisorOptions,
 };
 pub use rollout::Rollout;
 pub use status::{AllocationStatus, WorkloadState, WorkloadStatus};

@@ -145,6 +145,9 @@ pub(super) struct Registration {
     pub(super) incarnation: String,
     /// The kind of each executor, and whether it is healthy.
     pub(super) executors: Vec<(String, bool)>,
+    /// What an operator has to mend on its machine.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) problems: Vec<String>,
 }
 
 /// How the leader has last seen an instance.

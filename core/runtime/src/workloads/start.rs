@@ -2,7 +2,7 @@
 
 use super::node::Node;
 use super::rows::TABLES;
-use super::{Workload, WorkloadStatus, Workloads, schedule};
+use super::{Workload, WorkloadStatus, Workloads, schedule, status};
 use crate::{Error, Instance, Policy, Result, Task};
 use quorate_seams::spawn;
 use quorate_supervisor::Supervisor;
@@ -21,6 +21,12 @@ impl Opening {
     pub(crate) async fn opened(mut self) -> Result<Workloads> {
         let opened = self.0.wait_for(Option::is_some).await.ok().and_then(|it| it.clone());
         opened.ok_or(Error::Stopped)
+    }
+
+    /// What an operator should know beyond the statuses, each with advice.
+    pub(crate) fn last_known_warnings(&self) -> Vec<(String, &'static str)> {
+        let opened = self.0.borrow().clone();
+        opened.map(|it| status::warnings(&it.last_known())).unwrap_or_default()
     }
 
     pub(crate) fn last_known_statuses(&self) -> Vec<WorkloadStatus> {
@@ -63,5 +69,11 @@ async fn open(instance: &Instance) -> Result<Workloads> {
         .placement(PLACEMENT, Policy::new().wait_for_return(Duration::from_secs(1)))
         .await?;
     let mirror = client.mirror(TABLES).await?;
-    Ok(Workloads { instance: instance.clone(), client, mirror, members })
+    Ok(Workloads {
+        instance: instance.clone(),
+        client,
+        mirror,
+        members,
+        is_upgraded: Default::default(),
+    })
 }

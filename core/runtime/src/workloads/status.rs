@@ -1,6 +1,6 @@
 //! What the rows say about a workload. Pure.
 
-use super::rows::{Allocation, Record, Rows};
+use super::rows::{Allocation, Presence, Record, Rows};
 use super::workload::Kind;
 use quorate_supervisor::{ProgramState, ProgramStatus};
 use serde::Serialize;
@@ -153,6 +153,36 @@ fn program(rows: &Rows, allocation: &Allocation, cluster: u64) -> ProgramStatus 
     status.is_healthy = false;
     status.message = Some(doubt.to_owned());
     status
+}
+
+/// The trouble of machines, and the workloads that are not confined although nobody has asked for that. Each has advice.
+pub(super) fn warnings(rows: &Rows) -> Vec<(String, &'static str)> {
+    const MAX_NAMES: usize = 20;
+    let mut warnings = Vec::new();
+    for (instance, node) in rows.nodes.iter().filter(|(_, it)| it.presence != Presence::Silent) {
+        let advice = "Mend that on its machine";
+        warnings.extend(
+            node.registration.problems.iter().map(|it| (format!("On {instance}, {it}"), advice)),
+        );
+    }
+    let is_old = |record: &Record| {
+        let has_ended = record.progress.run.as_ref().is_some_and(|run| run.has_succeeded.is_some());
+        record.workload().program.is_of_release_0_5()
+            && !(record.workload().kind == Kind::Batch && has_ended)
+    };
+    let old: Vec<_> =
+        rows.workloads.iter().filter(|(_, it)| is_old(it)).map(|(name, _)| name.as_str()).collect();
+    if !old.is_empty() {
+        let mut names = old[..old.len().min(MAX_NAMES)].join(", ");
+        if old.len() > MAX_NAMES {
+            names.push_str(&format!(" and {} more", old.len() - MAX_NAMES));
+        }
+        warnings.insert(0, (
+            format!("These workloads keep their instance's user and the machine's network from release 0.5: {names}"),
+            "When all instances are upgraded, apply a changed version of each. It is confined unless its job says otherwise",
+        ));
+    }
+    warnings
 }
 
 /// The healthy replicas of instances that answer; if there are none, of those that are silent but not given up yet.

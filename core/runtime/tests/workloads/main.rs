@@ -5,6 +5,7 @@
 
 mod batch;
 mod cluster;
+mod machines;
 mod placement;
 mod real_time;
 mod rollouts;

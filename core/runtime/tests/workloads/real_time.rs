@@ -27,7 +27,7 @@ async fn another_instance_follows_the_log_of_a_process() {
         go.display()
     );
     workloads
-        .apply(&Workload::batch("report", Job::new("/bin/sh").args(["-c", &script])))
+        .apply(&Workload::batch("report", Job::new("/bin/sh").args(["-c", &script]).unconfined()))
         .await
         .unwrap();
     let runs = workloads
@@ -36,11 +36,18 @@ async fn another_instance_follows_the_log_of_a_process() {
 
     let mut log = workloads.follow_logs(&allocation, LogOptions::default());
     assert_eq!(soon(log.try_next()).await.unwrap().unwrap(), "on worker\n");
+    let mut chunks = workloads.follow_log_chunks(&allocation, None, LogOptions::default());
+    let first = soon(chunks.try_next()).await.unwrap().unwrap();
     std::fs::write(go, "").unwrap();
     assert_eq!(soon(log.try_collect::<Vec<_>>()).await.unwrap(), ["done\n"]);
     let last =
         workloads.logs(&allocation, LogOptions { tail_lines: Some(1), ..LogOptions::default() });
     assert_eq!(soon(last.try_collect::<Vec<_>>()).await.unwrap(), ["done\n"]);
+    let rest = workloads.log_chunks(&allocation, Some(first.position), LogOptions::default());
+    assert_eq!(
+        soon(rest.map_ok(|chunk| chunk.bytes).try_collect::<Vec<_>>()).await.unwrap(),
+        ["done\n"]
+    );
 }
 
 #[tokio::test]

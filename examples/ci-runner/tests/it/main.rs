@@ -116,6 +116,9 @@ fn life() {
     builds.run(one, "alone", "script");
     assert_eq!(one.request_with("", "GET", BUILDS, None).0, 403);
     assert_eq!(one.request_with("wrong", "GET", BUILDS, None).0, 401);
+    for path in ["/log/alone", "/credits/default"] {
+        assert_eq!(one.request_with("", "GET", path, None).0, 401);
+    }
 
     // Two servers and a worker join at once. Every server reads the log of a pod on any machine.
     two.spawn(&[FIRST], Some((one, "server-token")));

@@ -2,16 +2,16 @@
 
 use super::removal::Removal;
 use super::{JobControl, JobEvent, JobSession, detach_job};
-use crate::{Error, ExecSession, Executor, Pull, Started, Stop, TaskConfig};
+use crate::{Error, ExecSession, Executor, Pull, Started, Stop, TaskConfig, TaskId};
 use futures::channel::oneshot;
 use futures::future::ready;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use quorate_seams::{RuntimeClock, SystemClock};
+use quorate_seams::{Clock, RuntimeClock};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The nearest deadline that a job gets, so that it cannot pass during a slow start.
-const MIN_DEADLINE: Duration = Duration::from_secs(10);
+pub const MIN_DEADLINE: Duration = Duration::from_secs(10);
 /// How often the deadline is postponed during the start.
 const EXTENSION_INTERVAL: Duration = Duration::from_secs(2);
 /// A timeout beyond ten years gets no deadline, which a timer might not take.
@@ -88,30 +88,37 @@ async fn start<E: Executor + ?Sized>(executor: &E, task: &TaskConfig) -> Result<
         Some(limit) if limit <= MAX_DEADLINE && executor.capabilities().deadlines => limit,
         _ => return executor.start(&task.id).await,
     };
-    let deadline = || (SystemClock::shared().boot_time() + limit.max(MIN_DEADLINE)).0;
+    let deadline = || executor.boot_time() + limit.max(MIN_DEADLINE);
+    match start_postponing(executor, &task.id, &*RuntimeClock::shared(), deadline).await {
+        Err(Error::Unsupported { .. }) => executor.start(&task.id).await,
+        started => started,
+    }
+}
+
+/// Starts a task with a deadline that is computed again during the start and after it, so that a timeout counts from
+/// the moment at which the program runs.
+pub async fn start_postponing<E: Executor + ?Sized>(
+    executor: &E,
+    task: &TaskId,
+    clock: &dyn Clock,
+    deadline: impl Fn() -> Duration,
+) -> Result<Started, Error> {
     let extend = || async {
-        if let Err(error) = executor.extend_deadline(&task.id.pod, deadline()).await {
-            tracing::debug!(task = %task.id, %error, "cannot postpone the deadline of a job");
+        if let Err(error) = executor.extend_deadline(&task.pod, deadline()).await {
+            tracing::debug!(%task, %error, "cannot postpone the deadline of a task");
         }
     };
     let extending = async {
         loop {
-            RuntimeClock::shared().sleep(EXTENSION_INTERVAL).await;
+            clock.sleep(EXTENSION_INTERVAL).await;
             extend().await;
         }
     };
     let started = tokio::select! {
         biased;
-        started = executor.start_until(&task.id, deadline()) => started,
+        started = executor.start_until(task, deadline()) => started?,
         never = extending => never,
     };
-    match started {
-        Ok(started) => {
-            // The timeout counts from here.
-            extend().await;
-            Ok(started)
-        }
-        Err(Error::Unsupported { .. }) => executor.start(&task.id).await,
-        Err(error) => Err(error),
-    }
+    extend().await;
+    Ok(started)
 }

@@ -148,6 +148,20 @@ impl Job {
         self
     }
 
+    /// Runs a process with the user of its caller, and with all files, devices and processes of the machine. The program
+    /// can then read the secret and the data of an instance on that machine. Containers and WebAssembly stay confined.
+    pub fn unconfined(mut self) -> Self {
+        self.spec.host_access.unconfined = true;
+        self
+    }
+
+    /// Puts a container into the network of its machine, where it also reaches the loopback interface. A process is in
+    /// that network anyway.
+    pub fn host_network(mut self) -> Self {
+        self.spec.host_access.network = true;
+        self
+    }
+
     /// Sets one of its executor's [own options](crate::Capabilities::options).
     pub fn option(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.spec.options.insert(name.into(), value.into());

@@ -16,9 +16,10 @@ mod session;
 mod spec;
 mod status;
 mod supervisor;
+mod variables;
 
-pub use as_task::run_as_task;
 pub(crate) use as_task::start_as_task;
+pub use as_task::{MIN_DEADLINE, run_as_task, start_postponing};
 pub use builder::Job;
 pub use child::Child;
 pub use detach::detach_job;
@@ -26,7 +27,7 @@ pub use error::{JobError, JobErrorKind};
 pub use owner::JobOwner;
 pub use runner::Runner;
 pub use session::{Controller, JobControl, JobEvent, JobSession};
-pub use spec::JobSpec;
+pub use spec::{HostAccess, JobSpec};
 pub use status::{ExitStatus, Output};
 
 /// The annotation of a pod that names a container which starts only once a client has attached to it. The pod ends if

@@ -57,6 +57,32 @@ pub struct JobSpec {
     /// Settings that only its executor understands.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub options: BTreeMap<String, String>,
+    /// What it may reach of its machine.
+    #[serde(default, skip_serializing_if = "HostAccess::is_none")]
+    pub host_access: HostAccess,
+    /// The devices that its instance has assigned to it, by their names in the Container Device Interface.
+    #[serde(skip)]
+    pub(super) cdi_devices: Vec<String>,
+}
+
+/// What a job may reach of its machine; by default nothing but the machine's programs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HostAccess {
+    /// See [`Job::unconfined`](crate::Job::unconfined).
+    pub unconfined: bool,
+    /// See [`Job::host_network`](crate::Job::host_network).
+    pub network: bool,
+}
+
+impl HostAccess {
+    /// A process is not confined, and a container is in the machine's network.
+    pub const FULL: Self = Self { unconfined: true, network: true };
+
+    #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+    fn is_none(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 impl JobSpec {
@@ -89,9 +115,17 @@ impl JobSpec {
             security: self.security.clone(),
             mounts: self.mounts.clone(),
             no_network: self.no_network,
+            confined: !self.host_access.unconfined,
+            own_network: self.has_own_network(),
+            host_network: self.host_access.network,
+            cdi_devices: self.cdi_devices.clone(),
             options: self.options.clone(),
             ..TaskConfig::new(id, &self.image, dir)
         }
+    }
+
+    fn has_own_network(&self) -> bool {
+        !self.host_access.network && !self.no_network
     }
 
     /// Refuses a job with a setting that an executor of this kind would ignore.
@@ -111,6 +145,16 @@ impl JobSpec {
         if let Some(name) = self.options.keys().find(|name| !can.options.contains(&name.as_str())) {
             let what = format!("the option {name:?}; its options are {:?}", can.options);
             return Err(Error::Unsupported { executor, what });
+        }
+        if can.refuses_confined && !self.host_access.unconfined {
+            let what = "confining a program on this machine, which takes root with CAP_SYS_ADMIN or user namespaces. \
+                        `Job::unconfined` runs the program with all rights of its caller";
+            return Err(Error::Unsupported { executor, what: what.to_owned() });
+        }
+        if can.refuses_own_network && self.has_own_network() {
+            let what = "a container's own network without the program pasta and /dev/net/tun: install the package passt. \
+                        `Job::host_network` puts the container into the machine's network instead";
+            return Err(Error::Unsupported { executor, what: what.to_owned() });
         }
         let limits = self.resources.effective();
         for (is_asked, is_possible, what) in [

@@ -132,6 +132,10 @@ impl<W: Wrapper> Executor for Wrapped<W> {
         self.inner.start_until(task, deadline).await
     }
 
+    fn boot_time(&self) -> Duration {
+        self.inner.boot_time()
+    }
+
     async fn extend_deadline(&self, pod: &Uid, deadline: Duration) -> Result<(), Error> {
         self.inner.extend_deadline(pod, deadline).await
     }

@@ -35,6 +35,13 @@ pub(super) const CASES: &[Case] = &[
         no_network,
         [Jobs, Unix, Network, NoNetwork]
     ),
+    case!("job.reads_no_file_and_no_variable_of_its_caller", confined, [Jobs, Files, Mounts]),
+    case!(
+        "job.a_container_reaches_no_loopback_port_of_its_machine",
+        own_network,
+        [Jobs, Network, OwnNetworks]
+    ),
+    case!("job.a_port_of_a_container_is_published", published, [Network, OwnNetworks]),
 ];
 
 fn job(b: &Bench<'_>, steps: &[&str]) -> Job {
@@ -195,7 +202,7 @@ async fn signalled(b: &Bench<'_>) -> Verdict {
 async fn no_network(b: &Bench<'_>) -> Verdict {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(Failure::kit("listen"))?;
     let address = listener.local_addr().map_err(Failure::kit("listen"))?;
-    let connecting = job(b, &[&format!("connect={address}")]);
+    let connecting = job(b, &[&format!("connect={address}")]).host_network();
     for (job, said) in
         [(connecting.clone(), "connected\n"), (connecting.no_network(), "not connected\n")]
     {
@@ -225,4 +232,62 @@ async fn early_session(b: &Bench<'_>) -> Verdict {
         }
     }
     same("its output", "first\nearly\nend of input\n", &*String::from_utf8_lossy(&output))
+}
+
+async fn confined(b: &Bench<'_>) -> Verdict {
+    let secret = b.file("secret");
+    std::fs::write(&secret, "the secret").map_err(Failure::kit("write a file"))?;
+    let read = |path: &str| job(b, &[&format!("read={path}")]);
+    let mounted = read("/given").mount(TaskMount::new(&secret, "/given"));
+    same(
+        "what it reads in a mount",
+        "read the secret\n",
+        &*String::from_utf8_lossy(&outcome(b, mounted).await??.stdout),
+    )?;
+    let caller = format!("/proc/{}", std::process::id());
+    let secret = secret.display();
+    for path in [
+        format!("{secret}"),
+        format!("{caller}/environ"),
+        format!("{caller}/root{secret}"),
+        format!("/proc/1/root{secret}"),
+    ] {
+        same(
+            &format!("what it reads in {path}"),
+            "",
+            &*String::from_utf8_lossy(&outcome(b, read(&path)).await??.stdout),
+        )?;
+    }
+    Ok(())
+}
+
+async fn own_network(b: &Bench<'_>) -> Verdict {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(Failure::kit("listen"))?;
+    let address = listener.local_addr().map_err(Failure::kit("listen"))?;
+    let output = outcome(b, job(b, &[&format!("connect={address}")])).await??;
+    same("its output", "not connected\n", &*String::from_utf8_lossy(&output.stdout))
+}
+
+async fn published(b: &Bench<'_>) -> Verdict {
+    let address = quorate_seams::unused_loopback(1).map_err(Failure::kit("find a port"))?[0];
+    let mut spec = b.new_task("main", &[&format!("listen={}", address.port()), "hang"]);
+    spec.own_network = true;
+    spec.serves = vec![address];
+    b.run_task(&spec).await?;
+    b.said(&spec, &format!("port {}", address.port())).await?;
+    let greeting = quorate_seams::spawn_blocking(move || {
+        let mut said = [0; 6];
+        std::io::Read::read_exact(&mut std::net::TcpStream::connect(address)?, &mut said)
+            .map(|()| said)
+    });
+    let said = b
+        .answer("it greets", greeting)
+        .await?
+        .unwrap_or_else(|| Err(std::io::ErrorKind::Interrupted.into()));
+    same("what it says", b"hello\n", &said.map_err(Failure::kit("talk to the task"))?)?;
+    b.kill(&spec.id).await?;
+    b.until("its port is free", async || {
+        TcpListener::bind(address).map(drop).map_err(|error| error.to_string())
+    })
+    .await
 }

@@ -9,9 +9,10 @@ use bollard::container::LogOutput;
 use bollard::errors::Error;
 use bollard::models::{
     ContainerCreateBody, ContainerInspectResponse, ContainerStateStatusEnum,
-    ContainerStatsResponse, ContainerUpdateBody, EventMessage, HealthConfig, HostConfig,
-    HostConfigLogConfig, Mount, MountBindOptions, MountBindOptionsPropagationEnum, MountType,
-    ResourcesUlimits, RestartPolicy, RestartPolicyNameEnum,
+    ContainerStatsResponse, ContainerUpdateBody, DeviceMapping, DeviceRequest, EventMessage,
+    HealthConfig, HostConfig, HostConfigLogConfig, Mount, MountBindOptions,
+    MountBindOptionsPropagationEnum, MountType, PortBinding, ResourcesUlimits, RestartPolicy,
+    RestartPolicyNameEnum,
 };
 use bytes::Bytes;
 use jiff::Timestamp;
@@ -74,6 +75,7 @@ pub(super) fn body(
             test: Some(vec!["NONE".to_owned()]),
             ..HealthConfig::default()
         }),
+        exposed_ports: Some(ports(container_config).map(|(port, _)| port).collect()),
         host_config: Some(host_config(container_config, engine)?),
         ..ContainerCreateBody::default()
     })
@@ -114,6 +116,16 @@ fn host_config(
     let sysctls = container_config.sysctls.iter().map(|it| (it.name.clone(), it.value.clone()));
     let (binds, mounts) = mounts(&container_config.binds, engine)?;
     let modules = security_modules::options(container_config, engine)?;
+    let mut devices: Vec<_> = container_config.devices.iter().map(device).collect();
+    let mut cdi_devices = container_config.cdi_devices.clone();
+    if engine.is_podman {
+        // Podman takes the names in the place of paths.
+        devices.extend(
+            cdi_devices
+                .drain(..)
+                .map(|name| DeviceMapping { path_on_host: Some(name), ..DeviceMapping::default() }),
+        );
+    }
     let open_files = |limit| ResourcesUlimits {
         name: Some("nofile".to_owned()),
         soft: Some(limit),
@@ -142,7 +154,17 @@ fn host_config(
         auto_remove: Some(false),
         binds: Some(binds),
         mounts: Some(mounts),
-        devices: Some(container_config.devices.iter().map(device).collect()),
+        port_bindings: Some(
+            ports(container_config).map(|(port, binding)| (port, Some(vec![binding]))).collect(),
+        ),
+        devices: Some(devices),
+        device_requests: (!cdi_devices.is_empty()).then(|| {
+            vec![DeviceRequest {
+                driver: Some("cdi".to_owned()),
+                device_ids: Some(cdi_devices),
+                ..DeviceRequest::default()
+            }]
+        }),
         privileged: Some(security.privileged),
         readonly_rootfs: Some(security.read_only_root),
         group_add: Some(security.groups.iter().map(ToString::to_string).collect()),
@@ -153,8 +175,19 @@ fn host_config(
     })
 }
 
-fn device(node: &quorate_executor::DeviceNode) -> bollard::models::DeviceMapping {
-    bollard::models::DeviceMapping {
+/// Each published port as `8080/tcp`, with its place on the machine.
+fn ports(container_config: &ContainerConfig) -> impl Iterator<Item = (String, PortBinding)> {
+    container_config.published.iter().flat_map(|address| {
+        let binding = PortBinding {
+            host_ip: Some(address.ip().to_string()),
+            host_port: Some(address.port().to_string()),
+        };
+        ["tcp", "udp"].map(|protocol| (format!("{}/{protocol}", address.port()), binding.clone()))
+    })
+}
+
+fn device(node: &quorate_executor::DeviceNode) -> DeviceMapping {
+    DeviceMapping {
         path_on_host: Some(node.host_path.to_string_lossy().into_owned()),
         path_in_container: Some(node.task_path.to_string_lossy().into_owned()),
         cgroup_permissions: Some(node.permissions.clone()),

@@ -90,6 +90,10 @@ pub(crate) struct ContainerConfig {
     /// The signal that stops it; `None` for the one that its image specifies.
     pub(crate) stop_signal: Option<i32>,
     pub(crate) network: String,
+    /// The addresses of the machine that lead to the same ports of the container, for TCP and UDP.
+    pub(crate) published: Vec<std::net::SocketAddr>,
+    /// The devices that the engine looks up in its own CDI specs.
+    pub(crate) cdi_devices: Vec<String>,
     /// The container whose processes it shares, as `container:NAME`, or `host`; `None` for its own
     /// PID namespace.
     pub(crate) processes: Option<String>,

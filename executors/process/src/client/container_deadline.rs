@@ -1,8 +1,8 @@
 //! The program's side of the deadline of a container that an engine runs.
 
-use crate::options::ShimCommand;
+use crate::options::{ShimCommand, shim_command};
 use crate::protocol::container_deadline::{DeadlineRecord, KILLED, RECORD, is_member};
-use crate::shim::{MARKER, WATCHDOG};
+use crate::shim::WATCHDOG;
 use quorate_executor::{record, remove_tree};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
@@ -10,9 +10,8 @@ use rustix::thread::{CapabilitySet, capabilities};
 use std::fs::{DirBuilder, File};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 /// The latest deadline, in a century. A timer does not take every duration.
@@ -98,9 +97,8 @@ impl ContainerDeadline {
         }
         let program = ShimCommand::beside().program();
         // The spawned process starts the watchdog in the background and exits immediately.
-        let output = Command::new(&program)
-            .arg0(MARKER)
-            .args([MARKER, WATCHDOG])
+        let output = shim_command(&program)
+            .arg(WATCHDOG)
             .arg(&self.dir)
             .stdin(lock)
             .stdout(Stdio::null())

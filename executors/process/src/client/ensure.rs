@@ -9,9 +9,10 @@
 
 use super::lock::PodLock;
 use super::offline::settle;
+use crate::options::shim_command;
 use crate::protocol::convert::unreachable;
 use crate::protocol::records::{Records, SOCKET};
-use crate::shim::{CGROUP_VARIABLE, MARKER};
+use crate::shim::CGROUP_VARIABLE;
 use quorate_executor::Error;
 use quorate_seams::Clock;
 use std::fs::{DirBuilder, File, OpenOptions};
@@ -19,7 +20,6 @@ use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -54,7 +54,7 @@ pub(crate) fn ensure(
         .mode(0o600)
         .open(dir.join(ERRORS))
         .map_err(failed)?;
-    let mut command = Command::new(program);
+    let mut command = shim_command(program);
     command.env(CGROUP_VARIABLE, cgroup.unwrap_or(Path::new("")));
     launch(dir, command, listener, lock, errors)?;
     Ok(Ensured::Ready)
@@ -110,8 +110,6 @@ fn launch(
 ) -> Result<(), Error> {
     let program = PathBuf::from(command.get_program());
     let status = command
-        .arg0(MARKER)
-        .arg(MARKER)
         .arg(dir)
         .stdin(Stdio::from(OwnedFd::from(listener)))
         .stdout(Stdio::from(lock.into_fd()))

@@ -2,6 +2,7 @@
 
 use super::job_shim::JobShim;
 use super::session::{End, input};
+use super::survivors::Survivors;
 use crate::os::seqpacket;
 use crate::protocol::convert::unsupported;
 use crate::protocol::launch::Launch;
@@ -12,6 +13,7 @@ use bytes::Bytes;
 use futures::channel::{mpsc, oneshot};
 use futures::stream::{self, Stream, StreamExt};
 use quorate_executor::{Error, ExitRecord, JobControl, JobEvent, JobSession, TaskId};
+use quorate_seams::spawn_blocking;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::pipe::{PipeFlags, pipe_with};
 use std::fs::File;
@@ -20,6 +22,10 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// How often to look whether the processes of a job without a reaper are gone.
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Starts a job, sends its session, and returns when its processes are gone. After an error, it has not run.
 pub(crate) async fn run(
@@ -36,7 +42,7 @@ pub(crate) async fn run(
     let clock = &shared.seams.clock;
     // This is read early, in case the caller is paused before it learns of the start.
     let started_ms = clock.wall().as_millis();
-    shim.submit(shared, theirs).await?;
+    shim.submit(shared, launch, theirs).await?;
     let first = next_report(&reaper).await;
     if let Some(Report::Failed(reason)) = first {
         next_report(&reaper).await;
@@ -61,6 +67,17 @@ pub(crate) async fn run(
             Some(order) = ordered.next() => drop(reaper.write_all(&[order]).await),
         }
     };
+    if last.is_none() {
+        let leader = if let Some(Report::Started { pid, .. }) = first { Some(pid) } else { None };
+        let survivors = Survivors { groups: launch.groups.clone(), leader, ticks: None };
+        loop {
+            let survivors = survivors.clone();
+            if spawn_blocking(move || survivors.kill()).await != Some(true) {
+                break;
+            }
+            clock.sleep(EXIT_POLL_INTERVAL).await;
+        }
+    }
     let now_ms = clock.wall().as_millis();
     drop(exit.send(match last {
         Some(Report::Ended(status)) => status.record(launch, started_ms, now_ms),

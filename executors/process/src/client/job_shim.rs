@@ -1,17 +1,19 @@
 //! Starts the shim for jobs when it is first needed, and hands jobs to it.
 
 use super::pod::blocking;
+use crate::options::shim_command;
 use crate::os::{scm_rights, seqpacket};
 use crate::protocol::convert::unreachable;
+use crate::protocol::launch::Launch;
+use crate::protocol::private_root::ReaperNamespaces;
 use crate::protocol::wire::JOB_VERSION;
 use crate::shared::Shared;
-use crate::shim::{CGROUP_VARIABLE, JOBS, MARKER};
+use crate::shim::{CGROUP_VARIABLE, JOBS};
 use quorate_executor::Error;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::process::CommandExt;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
@@ -25,8 +27,10 @@ impl JobShim {
     pub(super) async fn submit(
         &self,
         shared: &Arc<Shared>,
+        launch: &Launch,
         descriptors: [OwnedFd; 5],
     ) -> Result<(), Error> {
+        let message = [JOB_VERSION, ReaperNamespaces::of(launch.private_root.as_deref()) as u8];
         let mut known = self.0.lock().await;
         let mut is_new = false;
         loop {
@@ -39,7 +43,7 @@ impl JobShim {
                 }
             };
             let sent =
-                scm_rights::send(&socket, &[JOB_VERSION], &descriptors.each_ref().map(AsFd::as_fd));
+                scm_rights::send(&socket, &message, &descriptors.each_ref().map(AsFd::as_fd));
             match sent {
                 Ok(_) => return Ok(()),
                 Err(Errno::PIPE | Errno::CONNRESET) if !is_new => *known = None,
@@ -58,9 +62,8 @@ fn start(shared: &Shared) -> Result<OwnedFd, Error> {
     let failed = |error| Error::io(format!("starting the shim {}", program.display()), error);
     let (ours, theirs) = seqpacket::pair().map_err(|errno| failed(errno.into()))?;
     // The spawned process starts the shim in the background and exits immediately.
-    let output = Command::new(&program)
-        .arg0(MARKER)
-        .args([MARKER, JOBS])
+    let output = shim_command(&program)
+        .arg(JOBS)
         .arg(&shared.options.dir)
         .env(CGROUP_VARIABLE, shared.restore_cgroups()?.unwrap_or_default())
         .stdin(theirs)

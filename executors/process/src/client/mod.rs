@@ -9,3 +9,4 @@ mod lock;
 mod offline;
 pub(crate) mod pod;
 pub(crate) mod session;
+mod survivors;

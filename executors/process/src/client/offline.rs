@@ -1,16 +1,15 @@
 //! Operations on a pod whose shim is gone.
 //!
 //! The agent uses this on a blocking thread while it holds the pod's lock. Invariants: a task that
-//! was started counts as exited only after its process is proven to be gone. A full disk, on which
+//! was started counts as exited only after all its processes are proven to be gone. A full disk, on which
 //! exits cannot be recorded, does not prevent tasks from being observed and removed.
 
 use super::lock::PodLock;
-use crate::procfs::Process;
+use super::survivors::Survivors;
 use crate::protocol::convert;
 use crate::protocol::records::{Records, Stored, lost};
 use quorate_executor::{Error, Found, Observed, TaskId};
 use quorate_seams::Clock;
-use rustix::process::Signal;
 use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
@@ -20,13 +19,13 @@ const MAX_REMOVAL_POLLS: usize = 100;
 const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Writes exit records for the tasks of a dead shim that have none. Returns the number of tasks
-/// whose process is still alive. These processes are killed, so a later call can settle their
+/// whose processes are still alive. These processes are killed, so a later call can settle their
 /// tasks.
 pub(crate) fn settle(records: &Records, clock: &dyn Clock) -> io::Result<usize> {
     let (mut open, mut written) = (0, Ok(()));
     for task in records.list()? {
         let Some(stored) = records.load(&task)? else { continue };
-        if let Some(started_ms) = ended_unrecorded(&stored) {
+        if let Some(started_ms) = ended_unrecorded(records, &task, &stored) {
             let exit = records.exit(&task, &lost(started_ms, clock.wall().as_millis()));
             written = written.and(exit);
         } else if matches!(stored, Stored::Started(_)) {
@@ -38,21 +37,19 @@ pub(crate) fn settle(records: &Records, clock: &dyn Clock) -> io::Result<usize> 
 
 /// When a task was started that has ended without an exit record; zero if that is unknown. Kills
 /// the task if it is still alive.
-fn ended_unrecorded(stored: &Stored) -> Option<i64> {
+fn ended_unrecorded(records: &Records, task: &TaskId, stored: &Stored) -> Option<i64> {
     match stored {
-        Stored::Started(run) if run.process.is_some_and(kill_if_alive) => None,
-        Stored::Started(run) => Some(run.started_ms),
+        Stored::Started(run) => {
+            let survivors = Survivors {
+                groups: records.groups(task),
+                leader: run.process.map(|(pid, _)| pid),
+                ticks: run.process.map(|(_, ticks)| ticks),
+            };
+            (!survivors.kill()).then_some(run.started_ms)
+        }
         Stored::Lost => Some(0),
         Stored::Created(_) | Stored::Exited(_) => None,
     }
-}
-
-fn kill_if_alive((pid, ticks): (i32, u64)) -> bool {
-    let alive = Process::lives(pid, ticks);
-    if let Some(process) = Process::read(pid).filter(|process| alive && process.ticks == ticks) {
-        process.signal(Signal::KILL);
-    }
-    alive
 }
 
 /// A pod without a shim.
@@ -161,7 +158,7 @@ fn load(
     unrecorded_ms: Option<i64>,
 ) -> io::Result<Option<Stored>> {
     let stored = records.load(task)?;
-    let started_ms = stored.as_ref().and_then(ended_unrecorded);
+    let started_ms = stored.as_ref().and_then(|stored| ended_unrecorded(records, task, stored));
     let exit = started_ms.zip(unrecorded_ms).map(|(started, finished)| lost(started, finished));
     Ok(exit.map(Stored::Exited).or(stored))
 }

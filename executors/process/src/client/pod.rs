@@ -410,7 +410,7 @@ pub(crate) async fn read_reply(stream: &mut UnixStream) -> io::Result<Reply> {
     decode(&body)
 }
 
-pub(super) async fn blocking<T: Send + 'static>(
+pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Error> {
     let stopped = || Err(unreachable("the agent's runtime is shutting down".to_owned()));

@@ -4,11 +4,17 @@ mod probe;
 mod self_exec;
 
 use crate::protocol::launch::is_executable;
+use crate::shim::MARKER;
 use quorate_images::Blobs;
 use std::io;
-use std::path::PathBuf;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// The only variables that a shim inherits: it may need them to find its libraries, and the directories of secrets.
+const SHIM_VARIABLES: [&str; 2] = ["LD_LIBRARY_PATH", "QUORATE_MEMORY_DIR"];
 
 /// Settings of a [`crate::ProcessExecutor`].
 ///
@@ -100,4 +106,13 @@ impl ShimCommand {
             Self::Program(path) => path.clone(),
         }
     }
+}
+
+/// The command that makes a program a shim, except for the argument that says for what.
+pub(crate) fn shim_command(program: &Path) -> Command {
+    let inherited =
+        SHIM_VARIABLES.into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
+    let mut command = Command::new(program);
+    command.arg0(MARKER).arg(MARKER).env_clear().envs(inherited);
+    command
 }

@@ -7,16 +7,15 @@ use super::self_exec;
 use crate::options::ShimCommand;
 use crate::protocol::convert::unreachable;
 use crate::protocol::launch::is_executable;
-use crate::shim::{MARKER, REFUSAL, REFUSAL_PROBE, USERNS_PROBE, is_unprivileged};
-use quorate_executor::Error;
+use crate::shim::{CONFINE_PROBE, MARKER, REFUSAL, REFUSAL_PROBE, USERNS_PROBE, is_unprivileged};
+use quorate_executor::{Error, in_user_namespace};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use std::fs::File;
 use std::io::{self, Read, Seek};
-use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::OnceLock;
 
 /// Timeout for the program's response.
@@ -59,6 +58,21 @@ impl ShimCommand {
         is_unprivileged() && *SUPPORTED.get_or_init(try_unprivileged)
     }
 
+    /// Whether tasks can be confined in a user namespace, likewise. The machine's root is too powerful even there.
+    pub(crate) fn can_confine_without_root(&self) -> bool {
+        static SUPPORTED: OnceLock<bool> = OnceLock::new();
+        let rehearse = || match ask(&self.program(), CONFINE_PROBE) {
+            Ok((true, _)) => true,
+            other => {
+                let reason = other.map_or_else(|error| error.to_string(), |(_, said)| said);
+                tracing::info!(reason = reason.trim(), "processes cannot be confined without root");
+                false
+            }
+        };
+        (!rustix::process::geteuid().is_root() || in_user_namespace())
+            && *SUPPORTED.get_or_init(rehearse)
+    }
+
     /// The checks that do not require running the program.
     pub(crate) fn is_ready(&self) -> Result<(), Error> {
         match self {
@@ -81,9 +95,8 @@ impl ShimCommand {
 /// and its error output.
 fn ask(program: &Path, word: &str) -> io::Result<(bool, String)> {
     let mut answer = File::from(memfd_create("quorate-shim-answer", MemfdFlags::CLOEXEC)?);
-    let mut child = Command::new(program)
-        .arg0(MARKER)
-        .args([MARKER, word])
+    let mut child = super::shim_command(program)
+        .arg(word)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(answer.try_clone()?)

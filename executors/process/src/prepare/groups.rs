@@ -10,7 +10,7 @@ pub(crate) async fn add(launch: &mut Launch, spec: &TaskConfig) -> Result<(), Er
     let security = &mut launch.security;
     let Some(user) = security.user else { return Ok(()) };
     // An isolated task has no rights on its machine. In a user namespace, the machine's numbers stand for other groups.
-    if spec.isolated || in_user_namespace() {
+    if spec.isolated || in_user_namespace() || super::identity::is_dynamic(user) {
         return Ok(());
     }
     let primary = security.group;

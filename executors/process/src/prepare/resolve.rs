@@ -1,5 +1,6 @@
 //! Resolves a task's configuration for this machine, and refuses what cannot be enforced on it.
 
+use super::confine::private_root;
 use crate::protocol::convert::unsupported;
 use crate::protocol::environment::variables;
 use crate::protocol::isolation::DEFAULT_PIDS;
@@ -76,6 +77,11 @@ impl Launch {
                 .map(|it| it.task_path.clone())
                 .collect(),
             isolation: None,
+            private_root: spec
+                .confined
+                .then(|| private_root(spec, features))
+                .transpose()?
+                .map(Box::new),
             no_network: spec.no_network,
             job_timeout: spec.job_timeout,
             container: None,
@@ -89,7 +95,7 @@ impl HostFeatures {
     fn has_mount_namespace(&self, spec: &TaskConfig, mounts: &[Mount]) -> bool {
         let needed =
             mounts.iter().any(is_moved) || (spec.security.read_only_root && !self.landlock);
-        self.privileged || (self.user_namespaces && needed)
+        self.privileged || spec.confined || (self.user_namespaces && needed)
     }
 }
 

@@ -13,7 +13,7 @@ use std::os::unix::fs::{DirBuilderExt, lchown};
 use std::path::{Path, PathBuf};
 
 /// Where a task sees the directory if it cannot reach it at its own path, or has mounts within it.
-const MOUNT_POINT: &str = "/.quorate/work";
+pub(crate) const MOUNT_POINT: &str = "/.quorate/work";
 
 /// Creates a task's own working directory and makes it start there, unless it has asked for another.
 pub(crate) fn provide(launch: &mut Launch, spec: &TaskConfig) -> Result<(), Error> {
@@ -38,9 +38,12 @@ pub(super) fn other_user(launch: &Launch) -> Option<u32> {
 
 /// Gives the directory to a task, and returns the path at which the task sees it.
 pub(super) fn expose(launch: &mut Launch, spec: &TaskConfig) -> Result<PathBuf, Error> {
-    if launch.mounts.iter().any(|mount| mount.task_path == Path::new(MOUNT_POINT)) {
+    if spec.mounts.iter().any(|mount| mount.task_path == Path::new(MOUNT_POINT)) {
         let reason = format!("{MOUNT_POINT} is the working directory; mount the volume below it");
         return Err(spec.invalid("mounts", reason));
+    }
+    if launch.mounts.iter().any(|mount| mount.task_path == Path::new(MOUNT_POINT)) {
+        return Ok(MOUNT_POINT.into());
     }
     let other_user = other_user(launch);
     let dir = path(spec);
@@ -49,7 +52,7 @@ pub(super) fn expose(launch: &mut Launch, spec: &TaskConfig) -> Result<PathBuf, 
     let needs_mount =
         |mount: &Mount| mount.task_path.starts_with(MOUNT_POINT) || hides(mount, &dir);
     // Other users cannot enter the node's directory.
-    if other_user.is_none() && !launch.mounts.iter().any(needs_mount) {
+    if other_user.is_none() && !spec.confined && !launch.mounts.iter().any(needs_mount) {
         return Ok(dir);
     }
     let read_only = launch.security.read_only_root;

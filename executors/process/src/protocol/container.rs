@@ -35,4 +35,7 @@ pub struct Container {
     /// The paths in it of the mounts that propagate in both directions.
     #[serde(default)]
     pub bidirectional: BTreeSet<PathBuf>,
+    /// The program pasta with its options, if the container gets a network of its own. The shim adds the namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pasta: Option<Vec<String>>,
 }

@@ -7,6 +7,7 @@
 use super::container::Container;
 use super::environment::DEFAULT_PATH;
 use super::isolation::Isolation;
+use super::private_root::PrivateRoot;
 use crate::cgroup::Group;
 use quorate_executor::{Console, Mount, Security, Sysctl, SysctlNamespace, TaskId};
 use serde::{Deserialize, Serialize};
@@ -64,6 +65,9 @@ pub(crate) struct Launch {
     /// Set if the task is kept apart from other pods.
     #[serde(default)]
     pub(crate) isolation: Option<Isolation>,
+    /// Set if the task is confined.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) private_root: Option<Box<PrivateRoot>>,
     /// Whether it gets a network of its own, with only a loopback interface.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) no_network: bool,
@@ -118,13 +122,19 @@ impl Launch {
             || self.sysctls.iter().any(|sysctl| sysctl.namespace() == Some(SysctlNamespace::Ipc))
     }
 
+    /// Whether only a shim of protocol 10 or later can run it.
+    pub(crate) fn is_confined_or_connected(&self) -> bool {
+        self.private_root.is_some() || self.container.as_ref().is_some_and(|it| it.pasta.is_some())
+    }
+
     /// The task's mount namespace; `None` if it is the host's.
     pub(crate) fn mount_namespace(&self) -> Option<MountNamespace> {
         if self.writable.is_some() {
             return None;
         }
         let read_only_root = self.security.read_only_root;
-        let needed = read_only_root || self.isolation.is_some() || self.mounts.iter().any(is_moved);
+        let is_apart = self.isolation.is_some() || self.private_root.is_some();
+        let needed = read_only_root || is_apart || self.mounts.iter().any(is_moved);
         needed.then(|| MountNamespace {
             mounts: self.mounts.clone(),
             downstream: self.downstream.clone(),

@@ -7,5 +7,6 @@ pub(crate) mod environment;
 pub(crate) mod exec_request;
 pub(crate) mod isolation;
 pub(crate) mod launch;
+pub(crate) mod private_root;
 pub(crate) mod records;
 pub(crate) mod wire;

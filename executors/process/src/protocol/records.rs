@@ -36,7 +36,8 @@ pub(crate) struct Records {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Run {
     pub(crate) started_ms: i64,
-    /// The process ID and the start time of the main process, once it is running.
+    /// The process ID and the start time of the main process, once it is running. For a confined task, those of its reaper,
+    /// which the kernel lets end only after all other processes of the task.
     pub(crate) process: Option<(i32, u64)>,
 }
 
@@ -170,9 +171,13 @@ impl Records {
     /// Removes a task's control groups, which have no processes any more. If the record is damaged,
     /// they are removed with the pod.
     fn remove_groups(&self, task: &TaskId) {
-        if let Ok(Some(file)) = self.parse::<TaskFile>(task, "task") {
-            file.launch.groups.iter().for_each(Group::remove);
-        }
+        self.groups(task).iter().for_each(Group::remove);
+    }
+
+    /// A task's control groups; none if its record is damaged.
+    pub(crate) fn groups(&self, task: &TaskId) -> Vec<Group> {
+        let file = self.parse::<TaskFile>(task, "task").ok().flatten();
+        file.map(|file| file.launch.groups).unwrap_or_default()
     }
 
     pub(crate) fn path(&self, task: &TaskId, kind: &str) -> PathBuf {
@@ -236,6 +241,7 @@ mod tests {
             downstream: Default::default(),
             exact: Default::default(),
             isolation: None,
+            private_root: None,
             no_network: false,
             job_timeout: None,
             container: None,

@@ -15,11 +15,12 @@ use std::time::Duration;
 
 /// Version of the protocol. Version 2 has added `exec` and `attach`, version 3 sandboxes, version 4
 /// deadlines, version 5 resizing and sysctls, version 6 isolation, version 7 containers, version 8
-/// [`Op::LeftProcesses`] and attaching before the start, version 9 signals and tasks without a network.
-pub(crate) const VERSION: u32 = 9;
+/// [`Op::LeftProcesses`] and attaching before the start, version 9 signals and tasks without a network, version 10
+/// confined tasks and containers with pasta.
+pub(crate) const VERSION: u32 = 10;
 
 /// Version of the requests to the shim for jobs. A shim refuses a later version than its own.
-pub(crate) const JOB_VERSION: u8 = 2;
+pub(crate) const JOB_VERSION: u8 = 3;
 
 /// Maximum length of a frame in bytes. The kernel accepts at most 6 MiB of arguments and
 /// environment.
@@ -39,6 +40,7 @@ impl Request {
     /// releases accept it.
     pub(crate) fn new(op: Op) -> Self {
         let v = match &op {
+            Op::Create(launch) if launch.is_confined_or_connected() => 10,
             Op::Signal { .. } => 9,
             Op::Create(launch) if launch.no_network => 9,
             Op::LeftProcesses(_) => 8,

@@ -8,6 +8,7 @@
 mod console;
 mod detached;
 mod mounts;
+mod pasta;
 mod reserved;
 
 pub(super) use detached::exec_in_container;
@@ -183,7 +184,8 @@ impl Bundle {
         config["root"]["path"] = json!(self.dir.join("rootfs"));
         create(Path::new("config.json"))?.write_all(config.to_string().as_bytes())?;
         let console = self.task.console.tty.then(|| UnixListener::bind("console")).transpose()?;
-        Ok(Starting { console })
+        let pasta = self.container.pasta.as_ref().map(|command| pasta::connect(command, &self.dir));
+        Ok(Starting { console, pasta: pasta.transpose().context("creating its network")? })
     }
 }
 
@@ -191,6 +193,7 @@ impl Bundle {
 #[derive(Debug)]
 pub(super) struct Starting {
     console: Option<UnixListener>,
+    pub(super) pasta: Option<Pid>,
 }
 
 impl Starting {

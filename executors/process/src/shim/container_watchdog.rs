@@ -32,6 +32,9 @@ const START_INTERVALS: u32 = 6000;
 const ROOT_GROUPS: [&str; 3] =
     ["/sys/fs/cgroup", "/sys/fs/cgroup/unified", "/sys/fs/cgroup/systemd"];
 
+/// The group of all watchdogs, in each of these.
+const OWN_GROUP: &str = "quorate-watchdogs";
+
 /// Whether standard input is a directory, as an executor passes it.
 pub(super) fn has_directory() -> bool {
     fstat(stdin()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_dir())
@@ -68,11 +71,16 @@ fn leave_unit() -> io::Result<()> {
     if !own.contains(".service") && !own.contains(".scope") {
         return Ok(());
     }
-    let files = ROOT_GROUPS.map(|root| Path::new(root).join("cgroup.procs"));
-    files
-        .iter()
-        .filter(|file| file.exists())
-        .try_for_each(|file| fs::write(file, "0").context(file.display()))
+    // In a system container, the root is an inner group of the machine, where no process may be.
+    for root in
+        ROOT_GROUPS.into_iter().map(Path::new).filter(|root| root.join("cgroup.procs").exists())
+    {
+        let group = root.join(OWN_GROUP);
+        let joined =
+            fs::create_dir_all(&group).and_then(|()| fs::write(group.join("cgroup.procs"), "0"));
+        joined.context(group.display())?;
+    }
+    Ok(())
 }
 
 /// Returns when the container has to end.

@@ -74,7 +74,12 @@ pub fn maybe_shim() {
     // Otherwise the marker is just a word that a user has passed.
     let has_socket = if dir == JOBS { jobs::has_socket() } else { setup::has_listener() };
     let is_watchdog = dir == WATCHDOG && container_watchdog::has_directory();
-    if dir == REFUSAL_PROBE || dir == USERNS_PROBE || has_socket || is_watchdog {
+    if dir == REFUSAL_PROBE
+        || dir == USERNS_PROBE
+        || dir == super::CONFINE_PROBE
+        || has_socket
+        || is_watchdog
+    {
         sys::exit_now(setup::run(Path::new(&dir)));
     }
 }

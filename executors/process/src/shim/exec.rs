@@ -10,12 +10,13 @@ use super::mount_ns::Isolated;
 use super::pod_namespaces::PodNamespaces;
 use super::sandbox::Sandbox;
 use super::setup::Inherited;
-use super::{OOM_SCORE, explain, mount_ns, sys, userns};
+use super::{OOM_SCORE, explain, mount_ns, private_root, sys, userns};
 use crate::cgroup::Group;
 use crate::os::context::Context;
 use crate::protocol::exec_request::ExecRequest;
 use crate::protocol::isolation::Image;
 use crate::protocol::launch::{Launch, MountNamespace, candidates};
+use crate::protocol::private_root::{PrivateRoot, ReaperNamespaces};
 use quorate_executor::{Descriptor, Mount, Sysctl};
 use rustix::fs::{Mode, OFlags, fchown, fstat, open, stat};
 use rustix::io::{FdFlags, fcntl_setfd};
@@ -30,10 +31,12 @@ use std::io::{self, Write};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::FileTypeExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+const CONFINED_HINT: &str = "A confined program sees only the machine's programs and its own mounts: add a \
+                             `Job::mount`, or call `Job::unconfined`";
 /// The default permissions of new files, as in a container.
 const UMASK: u32 = 0o022;
 /// Soft and hard limit on the number of open files.
@@ -77,6 +80,7 @@ pub(super) struct Program {
     cgroup_procs: Arc<[File]>,
     confinement: Confinement,
     isolation: Option<Isolation>,
+    private_root: Option<Box<PrivateRoot>>,
     /// Set if the program is the OCI runtime of this container.
     pub(super) bundle: Option<Bundle>,
 }
@@ -156,6 +160,7 @@ impl Program {
                 .isolated(launch.isolation.is_some())
                 .write_only_to(launch.writable.clone()),
             isolation: Isolation::of(launch, inherited)?,
+            private_root: launch.private_root.clone(),
             bundle,
         })
     }
@@ -181,6 +186,7 @@ impl Program {
             cgroup_procs: Arc::clone(&self.cgroup_procs),
             confinement: self.confinement.clone(),
             isolation: self.isolation.clone().map(|own| Isolation { image: None, ..own }),
+            private_root: self.private_root.clone(),
             bundle: None,
         })
     }
@@ -210,6 +216,11 @@ impl Program {
         self.isolation.as_ref().map(|isolation| &isolation.namespaces.pids)
     }
 
+    /// The namespaces that are created with its reaper.
+    pub(super) fn reaper_namespaces(&self) -> ReaperNamespaces {
+        ReaperNamespaces::of(self.private_root.as_deref())
+    }
+
     /// Gives this process, and everything that it forks, the program's namespaces. Returns the mounts
     /// that it has to maintain. The error says which step failed.
     pub(super) fn enter_namespaces(&self) -> io::Result<Option<FileMounts>> {
@@ -222,6 +233,15 @@ impl Program {
         for sysctl in &self.sysctls {
             let step = format!("setting sysctl {} to {:?}", sysctl.name, sysctl.value);
             std::fs::write(sysctl.path(), &sysctl.value).context(step)?;
+        }
+        if let Some((root, namespace)) =
+            self.private_root.as_ref().zip(self.mount_namespace.as_ref())
+        {
+            umask(Mode::from_raw_mode(UMASK));
+            let command =
+                self.argv.first().map(|command| Path::new(OsStr::from_bytes(command.as_bytes())));
+            private_root::enter(root, namespace, command.filter(|path| path.is_absolute()))?;
+            return Ok(None);
         }
         let unprivileged = self.mount_namespace.is_some() && userns::is_unprivileged();
         if unprivileged {
@@ -269,9 +289,18 @@ impl Program {
     /// that fails, with the reason, for which the caller needs `report`. On success, all descriptors
     /// above standard error are closed.
     pub(super) fn execute(&self, streams: &Streams, parent: Pid, report: &OwnedFd) -> String {
-        match self.enter(streams, parent, report) {
-            Ok(open) => self.explain(&self.replace_process(&open)),
-            Err(error) => explain::plain(&error),
+        let (error, reason) = match self.enter(streams, parent, report) {
+            Ok(open) => {
+                let error = self.replace_process(&open);
+                (error.kind(), self.explain(&error))
+            }
+            Err(error) => (error.kind(), explain::plain(&error)),
+        };
+        match error {
+            io::ErrorKind::NotFound if self.private_root.is_some() => {
+                format!("{reason}. {CONFINED_HINT}")
+            }
+            _ => reason,
         }
     }
 

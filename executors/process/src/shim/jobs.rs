@@ -3,7 +3,7 @@
 //! A job does not outlive its caller, so it needs no record, lock or log. The caller holds its pipes, and talks to its
 //! reaper as a pod's shim would. If the caller dies, that socket closes, and the reaper kills the job.
 //!
-//! Standard input is a socket to the executor. Each message has the protocol's version as its only byte, and five
+//! Standard input is a socket to the executor. Each message has a byte for the protocol's version, one for the [`ReaperNamespaces`], and five
 //! descriptors: a file with the [`Launch`], the three streams, and the reaper's socket.
 
 use super::exec::{Program, Streams};
@@ -14,6 +14,7 @@ use crate::os::context::Context;
 use crate::os::seqpacket;
 use crate::procfs::kill_descendants;
 use crate::protocol::launch::Launch;
+use crate::protocol::private_root::ReaperNamespaces;
 use crate::protocol::wire::{JOB_VERSION, decode};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
@@ -50,10 +51,10 @@ pub(super) fn serve() -> io::Result<()> {
         // This only clears the descriptor. `wait` says which children have exited.
         let _ = rustix::io::read(&exits, &mut [0; 512]);
         let Some(socket) = &requests else { continue };
-        let mut version = [0];
-        match seqpacket::receive(socket, &mut version) {
-            Ok((1, descriptors)) => {
-                reapers.extend(fork(version[0], descriptors).map(Pid::as_raw_pid));
+        let mut message = [0; 2];
+        match seqpacket::receive(socket, &mut message) {
+            Ok((1.., descriptors)) => {
+                reapers.extend(fork(message, descriptors).map(Pid::as_raw_pid))
             }
             Err(Errno::AGAIN | Errno::INTR) => {}
             Ok(_) | Err(_) => requests = None,
@@ -79,9 +80,9 @@ fn collect(reapers: &mut Vec<i32>) -> bool {
     }
 }
 
-fn fork(version: u8, descriptors: Vec<OwnedFd>) -> Option<Pid> {
+fn fork([version, namespaces]: [u8; 2], descriptors: Vec<OwnedFd>) -> Option<Pid> {
     let [launch, stdin, stdout, stderr, control] = <[OwnedFd; 5]>::try_from(descriptors).ok()?;
-    match sys::fork().context("creating its reaper") {
+    match sys::fork_into(ReaperNamespaces::from_byte(namespaces)).context("creating its reaper") {
         Ok(Some(reaper)) => return Some(reaper),
         Ok(None) => {}
         Err(error) => {

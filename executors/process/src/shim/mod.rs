@@ -8,7 +8,8 @@
 //! the log. `reaper`, `drain` and `exec` run in forked processes. `sandbox` is the network that a pod's
 //! tasks share, and `pod_namespaces` what an isolated pod has besides. `mount_ns`, `mount_points`,
 //! `file_mounts`, `userns`, `landlock_rules` and `confine` restrict what a
-//! task sees and does. `explain` describes why a program does not start, `sweep` replaces dead
+//! task sees and does, and `private_root` gives a confined task only the `system_files`.
+//! `explain` describes why a program does not start, `sweep` replaces dead
 //! reapers, `watchdog` is the timer of a deadline, and `sys` contains the unsafe system calls.
 //! `bundle` hands a task to an OCI runtime; `pause` and `pod_users` hold namespaces that containers share.
 //! `jobs` is a second main loop, for tasks that end with their caller, and `container_watchdog` a third, for the
@@ -31,6 +32,7 @@ mod mount_points;
 mod pause;
 mod pod_namespaces;
 mod pod_users;
+mod private_root;
 mod pump;
 mod reaper;
 mod sandbox;
@@ -38,6 +40,7 @@ mod server;
 mod setup;
 mod sweep;
 mod sys;
+mod system_files;
 mod task;
 mod userns;
 mod watchdog;
@@ -68,6 +71,9 @@ pub(crate) const WATCHDOG: &str = "watchdog";
 /// Takes the place of the runtime directory if the process should only check whether its user can
 /// have mounts without privileges. The process fails if not.
 pub(crate) const USERNS_PROBE: &str = "rehearse-view";
+
+/// The same for confining a task without privileges.
+pub(crate) const CONFINE_PROBE: &str = "rehearse-confinement";
 
 /// Takes the place of the runtime directory to find out whether a program becomes a shim: one that
 /// does answers with [`REFUSAL`].

@@ -58,30 +58,8 @@ pub(super) fn enter(
     namespace: &MountNamespace,
     isolated: Option<&Isolated<'_>>,
 ) -> io::Result<Option<FileMounts>> {
-    let MountNamespace { mounts, downstream, exact, read_only_root, security } = namespace;
-    let source = |mount: &Mount| match exact.contains(&mount.task_path) {
-        true => Descriptor::open_exact(&mount.host_path),
-        false => Descriptor::open(&mount.host_path),
-    };
-    let in_memory = memory::roots();
-    let copy = |mount: &Mount| {
-        let tree = source(mount).and_then(|source| clone(source, "", mount.read_only));
-        if let Ok(tree) = &tree
-            && in_memory.iter().any(|root| mount.host_path.starts_with(root))
-        {
-            // Secrets may be scripts, but lie on a tmpfs of the machine that often has `noexec`. In
-            // a user namespace, that cannot be changed.
-            let _ = sys::allow_execution(tree);
-        }
-        if let Ok(tree) = &tree
-            && isolated.is_some()
-            && !mount.host_path.starts_with("/dev")
-        {
-            // A container that shares the volume may create a file for any device of the machine.
-            sys::forbid_devices(tree).context(at(mount))?;
-        }
-        tree.context(format!("mount {}", mount.host_path.display()))
-    };
+    let MountNamespace { mounts, read_only_root, security, .. } = namespace;
+    let copy = |mount: &Mount| copy(namespace, mount, isolated.is_some());
     sys::unshare_mounts().context("creating a mount namespace")?;
     let paths: BTreeSet<&Path> = mounts.iter().map(|mount| mount.task_path.as_path()).collect();
     let is_outermost =
@@ -104,18 +82,7 @@ pub(super) fn enter(
     // become visible, and the host can unmount its file systems.
     let usual =
         if own_root { MountPropagationFlags::PRIVATE } else { MountPropagationFlags::DOWNSTREAM };
-    // All mounts are cloned before any of them covers another one. A clone keeps the propagation
-    // that its original had then.
-    let mut given = Vec::new();
-    for (kind, follows) in [(MountPropagationFlags::DOWNSTREAM, true), (usual, false)] {
-        mount_change("/", kind | MountPropagationFlags::REC)
-            .context("changing the mount propagation")?;
-        for mount in mounts.iter().filter(|it| downstream.contains(&it.task_path) == follows) {
-            given.push((mount, copy(mount)?));
-        }
-    }
-    // Mounts that contain others come first.
-    given.sort_by_key(|(mount, _)| mount.task_path.components().count());
+    let given = copy_all(namespace, usual, isolated.is_some())?;
     let mut points = MountPoints::new(isolated.is_some().then_some(&**security));
     if own_root {
         points.take_root().context("changing its root directory")?;
@@ -123,7 +90,7 @@ pub(super) fn enter(
     // Only a file below the present root can be mounted again later.
     let sources: Vec<Option<Descriptor>> = given
         .iter()
-        .map(|(mount, tree)| if is_directory(tree) { None } else { source(mount).ok() })
+        .map(|(mount, tree)| if is_directory(tree) { None } else { source(namespace, mount).ok() })
         .collect();
     let mut files = FileMounts::watch()?;
     if let Some(Isolated { temp_dirs, shared_memory }) = isolated {
@@ -155,6 +122,51 @@ pub(super) fn enter(
     Ok(Some(files).filter(|files| !files.is_empty()))
 }
 
+/// Detached copies of all mounts of a task; those that contain others come first. The mounts of this namespace are left
+/// with the propagation `usual`.
+pub(super) fn copy_all(
+    namespace: &MountNamespace,
+    usual: MountPropagationFlags,
+    forbids_devices: bool,
+) -> io::Result<Vec<(&Mount, OwnedFd)>> {
+    // All mounts are cloned before any of them covers another one. A clone keeps the propagation
+    // that its original had then.
+    let mut given = Vec::new();
+    for (kind, follows) in [(MountPropagationFlags::DOWNSTREAM, true), (usual, false)] {
+        mount_change("/", kind | MountPropagationFlags::REC)
+            .context("changing the mount propagation")?;
+        for mount in &namespace.mounts {
+            if namespace.downstream.contains(&mount.task_path) == follows {
+                given.push((mount, copy(namespace, mount, forbids_devices)?));
+            }
+        }
+    }
+    given.sort_by_key(|(mount, _)| mount.task_path.components().count());
+    Ok(given)
+}
+
+fn copy(namespace: &MountNamespace, mount: &Mount, forbids_devices: bool) -> io::Result<OwnedFd> {
+    let tree = source(namespace, mount).and_then(|source| clone(source, "", mount.read_only));
+    let tree = tree.context(format!("mount {}", mount.host_path.display()))?;
+    if memory::contains(&mount.host_path) {
+        // Secrets may be scripts, but lie on a tmpfs of the machine that often has `noexec`. In
+        // a user namespace, that cannot be changed.
+        let _ = sys::allow_execution(&tree);
+    }
+    if forbids_devices && !mount.host_path.starts_with("/dev") {
+        // A container that shares the volume may create a file for any device of the machine.
+        sys::forbid_devices(&tree).context(at(mount))?;
+    }
+    Ok(tree)
+}
+
+fn source(namespace: &MountNamespace, mount: &Mount) -> io::Result<Descriptor> {
+    match namespace.exact.contains(&mount.task_path) {
+        true => Descriptor::open_exact(&mount.host_path),
+        false => Descriptor::open(&mount.host_path),
+    }
+}
+
 /// Makes everything read-only except the paths that are always writable.
 fn close_root() -> io::Result<()> {
     // The copies keep their flags, because some of their mounts may be read-only on the host, too.
@@ -169,6 +181,6 @@ fn lies_at_root(path: &Path) -> bool {
     top == Path::new("/") || Descriptor::open(&top).is_err()
 }
 
-fn at(mount: &Mount) -> String {
+pub(super) fn at(mount: &Mount) -> String {
     format!("mounting at {}", mount.task_path.display())
 }

@@ -80,9 +80,20 @@ impl<'s> MountPoints<'s> {
         let old = pin(CWD, "/")?;
         // The stage is one of them, so they are copied before it is covered.
         let entries: Vec<_> = entries(&old)?.collect();
-        let new = self.cover(tmpfs_like(&old)?, &pin(CWD, STAGE)?)?;
-        entries.into_iter().try_for_each(|(name, entry)| remount(&new, &name, entry))?;
+        self.replace_root(tmpfs_like(&old)?, |new| {
+            entries.into_iter().try_for_each(|(name, entry)| remount(new, &name, entry))
+        })
+    }
+
+    /// Switches to a tmpfs as the root. It is the working directory while `fill` runs, which still sees the old root.
+    pub(super) fn replace_root(
+        &mut self,
+        tmpfs: OwnedFd,
+        fill: impl FnOnce(&OwnedFd) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let new = self.cover(tmpfs, &pin(CWD, STAGE)?)?;
         fchdir(&new)?;
+        fill(&new)?;
         // The old root is now mounted on top of the new one, and is unmounted.
         pivot_root(".", ".")?;
         unmount(".", UnmountFlags::DETACH)?;
@@ -204,7 +215,7 @@ impl<'s> MountPoints<'s> {
     }
 
     /// Attaches a mount in which files may be created. Returns its root.
-    fn own(&mut self, tree: OwnedFd, over: &OwnedFd) -> io::Result<OwnedFd> {
+    pub(super) fn own(&mut self, tree: OwnedFd, over: &OwnedFd) -> io::Result<OwnedFd> {
         place(&tree, over)?;
         self.own.insert(identity(&tree)?.0, tree.try_clone()?);
         Ok(tree)

@@ -4,17 +4,15 @@
 //! are ID-mapped mounts, so the range is stored in nothing that outlives a run.
 
 use super::sandbox::Sandbox;
-use super::sys;
+use super::{sys, userns};
 use quorate_executor::Descriptor;
 use rustix::fs::{
     AtFlags, FileType, FlockOperation, Gid, Mode, OFlags, Uid, chownat, flock, fstat, mkdir, open,
 };
 use rustix::io::Errno;
-use rustix::process::{Pid, WaitOptions, waitpid};
 use serde_json::{Value, json};
-use std::io::{self, Read, Write};
+use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
-use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -36,17 +34,8 @@ pub(super) struct PodUsers {
 impl PodUsers {
     pub(super) fn make() -> io::Result<Self> {
         let (root, lock) = take_range()?;
-        // Nobody can leave a user namespace, so a child creates it, and lives until its socket closes.
-        let (ours, mut theirs) = UnixStream::pair()?;
-        let Some(child) = sys::fork()? else {
-            drop(ours);
-            let made = sys::unshare_users().and_then(|()| theirs.write_all(&[0]));
-            sys::exit_now(made.and_then(|()| theirs.read_exact(&mut [0])).is_err().into())
-        };
-        drop(theirs);
-        let namespace = map_ids(child, root, ours);
-        waitpid(Some(child), WaitOptions::empty())?;
-        Ok(Self { namespace: namespace?, root, lock: Arc::new(lock) })
+        let range = format!("0 {root} {RANGE_SIZE}");
+        Ok(Self { namespace: userns::with_maps(&range, &range)?, root, lock: Arc::new(lock) })
     }
 
     pub(super) fn descriptors(&self) -> impl Iterator<Item = RawFd> {
@@ -99,17 +88,4 @@ fn take_range() -> io::Result<(u32, OwnedFd)> {
         }
     }
     Err(io::Error::other(format!("{RANGES} pods on this machine have their own users already")))
-}
-
-fn map_ids(child: Pid, root: u32, mut socket: UnixStream) -> io::Result<Sandbox> {
-    let refused =
-        |_| io::Error::other("the kernel refuses a user namespace; see user.max_user_namespaces");
-    socket.read_exact(&mut [0]).map_err(refused)?;
-    let pid = child.as_raw_nonzero().get();
-    for name in ["uid_map", "gid_map"] {
-        let file =
-            open(format!("/proc/{pid}/{name}"), OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
-        rustix::io::write(file, format!("0 {root} {RANGE_SIZE}").as_bytes())?;
-    }
-    Sandbox::of_process(pid, &["user"])
 }

@@ -21,6 +21,7 @@ use crate::os::{scm_rights, seqpacket};
 use crate::procfs::{Process, descendants, kill_command, kill_descendants};
 use crate::protocol::exec_request::{ExecRequest, ExecStatus, MAX_REQUEST_BYTES};
 use crate::protocol::launch::Launch;
+use crate::protocol::private_root::ReaperNamespaces;
 use crate::protocol::records::lost;
 use quorate_executor::{ExitCause, ExitRecord};
 use quorate_seams::{Monotonic, SharedClock, SystemClock};
@@ -118,7 +119,7 @@ pub(super) fn fork(
     watchdog: Option<&Watchdog>,
 ) -> io::Result<(Pid, OwnedFd)> {
     let (ours, theirs) = seqpacket::pair()?;
-    let fork = || match sys::fork()? {
+    let fork = || match sys::fork_into(program.reaper_namespaces())? {
         Some(pid) => Ok((pid, ours)),
         None => run(program, streams, inherited, watchdog, theirs),
     };
@@ -170,6 +171,8 @@ struct Reaper<'p> {
     drain: Drain,
     /// Set while the main process is still the runtime of a container.
     starting: Option<Starting>,
+    /// The process that connects the network of a container. The container ends with it.
+    pasta: Option<Pid>,
     /// Kept for the runtime's `start` while its `create` runs.
     streams: Option<Streams>,
     control: OwnedFd,
@@ -210,7 +213,9 @@ impl<'p> Reaper<'p> {
         keep.extend(watchdog.map(|watchdog| watchdog.as_fd().as_raw_fd()));
         sys::close_all_but(&keep)?;
         let begin = || {
-            let node_pids = program.pid_namespace().map(|_| NodePids::open()).transpose()?;
+            let is_apart = program.pid_namespace().is_some()
+                || program.reaper_namespaces() != ReaperNamespaces::Inherited;
+            let node_pids = is_apart.then(NodePids::open).transpose()?;
             let files = program.enter_namespaces()?;
             let starting = program.bundle.as_ref().map(|it| it.enter(&streams)).transpose()?;
             if watchdog.is_some_and(Watchdog::has_expired) {
@@ -241,6 +246,7 @@ impl<'p> Reaper<'p> {
             clock: SystemClock::shared(),
             drain: Drain::default(),
             execs,
+            pasta: starting.as_ref().and_then(|it| it.pasta),
             starting,
             streams,
             control,
@@ -295,7 +301,8 @@ impl<'p> Reaper<'p> {
     /// A program that becomes a daemon looks like this. Additional commands do not count.
     fn note_left_processes(&mut self) {
         if let Some(status @ Status { code: Some(0), .. }) = &mut self.status {
-            let commands: Vec<i32> = self.execs.iter().map(|exec| exec.pid.as_raw_pid()).collect();
+            let helpers = self.execs.iter().map(|exec| exec.pid).chain(self.pasta);
+            let commands: Vec<i32> = helpers.map(Pid::as_raw_pid).collect();
             status.left_processes = !descendants(getpid().as_raw_pid(), &commands).is_empty();
         }
     }
@@ -475,6 +482,7 @@ impl<'p> Reaper<'p> {
                     self.status = Some(status.into());
                     self.ending = true;
                 }
+                Ok(Some((pid, _))) if Some(pid) == self.pasta => self.ending = true,
                 Ok(Some((pid, status))) => self.part(pid, status),
                 Err(rustix::io::Errno::INTR) => {}
                 Ok(None) => return Ok(false),

@@ -9,8 +9,8 @@ use super::pod_users::PodUsers;
 use super::sandbox::Sandbox;
 use super::server::Server;
 use super::{
-    CGROUP_VARIABLE, JOBS, OOM_SCORE, REFUSAL, USERNS_PROBE, WATCHDOG, container_watchdog, jobs,
-    mount_ns, sys,
+    CGROUP_VARIABLE, CONFINE_PROBE, JOBS, OOM_SCORE, REFUSAL, USERNS_PROBE, WATCHDOG,
+    container_watchdog, jobs, mount_ns, private_root, sys,
 };
 use crate::os::context::Context;
 use crate::protocol::launch::Launch;
@@ -79,8 +79,13 @@ pub(super) fn run(dir: &Path) -> i32 {
         log_error(reason);
         return 2;
     }
-    if dir == Path::new(USERNS_PROBE) {
-        let Err(error) = mount_ns::try_unprivileged() else { return 0 };
+    if dir == Path::new(USERNS_PROBE) || dir == Path::new(CONFINE_PROBE) {
+        let rehearse = if dir == Path::new(USERNS_PROBE) {
+            mount_ns::try_unprivileged
+        } else {
+            private_root::try_unprivileged
+        };
+        let Err(error) = rehearse() else { return 0 };
         log_error(&error.to_string());
         return 2;
     }

@@ -5,6 +5,7 @@
 //! with a task's rights. Therefore a forked child may allocate memory and use std like its parent.
 #![allow(unsafe_code, reason = "fork, execve and signal dispositions have no safe interface")]
 
+use crate::protocol::private_root::ReaperNamespaces;
 use rustix::process::Pid;
 use rustix::thread::{UnshareFlags, unshare_unsafe};
 use std::ffi::CString;
@@ -36,6 +37,31 @@ pub(super) fn fork() -> io::Result<Option<Pid>> {
     match unsafe { libc::fork() } {
         -1 => Err(io::Error::last_os_error()),
         pid => Ok(Pid::from_raw(pid)),
+    }
+}
+
+/// Like [`fork`], with the child in these namespaces.
+pub(super) fn fork_into(namespaces: ReaperNamespaces) -> io::Result<Option<Pid>> {
+    let private = libc::CLONE_NEWPID | libc::CLONE_NEWNS | libc::CLONE_NEWIPC | libc::SIGCHLD;
+    let flags = match namespaces {
+        ReaperNamespaces::Inherited => return fork(),
+        ReaperNamespaces::Private => private,
+        ReaperNamespaces::PrivateUsers => private | libc::CLONE_NEWUSER,
+    };
+    // SAFETY: as for `fork`. Without a new stack and without shared memory, this is a fork that skips the C library's
+    // handlers, which only matter to a process with threads.
+    match unsafe {
+        libc::syscall(
+            libc::SYS_clone,
+            libc::c_long::from(flags),
+            0_usize,
+            0_usize,
+            0_usize,
+            0_usize,
+        )
+    } {
+        -1 => Err(io::Error::last_os_error()),
+        pid => Ok(Pid::from_raw(i32::try_from(pid).map_err(io::Error::other)?)),
     }
 }
 

@@ -175,7 +175,8 @@ impl Active {
 
     /// Records that the program is running.
     pub(super) fn has_started(&mut self, pid: i32, now_ms: i64) -> Started {
-        let process = Process::read(pid).map(|process| (pid, process.ticks));
+        let last = if self.launch.private_root.is_some() { self.reaper.as_raw_pid() } else { pid };
+        let process = Process::read(last).map(|process| (last, process.ticks));
         self.run = Run { started_ms: now_ms, process };
         let external_id = match self.launch.container {
             Some(_) => format!("oci://{}", self.launch.id.to_hex()),

@@ -6,11 +6,14 @@
 //! Invariant: nothing that a task executes has capabilities in its namespace. Therefore, it cannot
 //! undo its mounts or make read-only ones writable.
 
+use super::sandbox::Sandbox;
 use super::sys;
-use rustix::process::{getegid, geteuid};
+use rustix::process::{WaitOptions, getegid, geteuid, waitpid};
 use rustix::thread::{
     CapabilitySet, CapabilitySets, capabilities, set_capabilities, set_no_new_privs,
 };
+use std::io::{Read, Write};
+use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 
@@ -28,11 +31,42 @@ pub(crate) fn is_unprivileged() -> bool {
 pub(super) fn enter() -> io::Result<()> {
     let (user, group) = (geteuid().as_raw(), getegid().as_raw());
     sys::unshare_users()?;
+    keep_ids(user, group)
+}
+
+/// Maps the user and the group that this process had before it entered a new user namespace.
+pub(super) fn keep_ids(user: u32, group: u32) -> io::Result<()> {
     // The kernel requires this: a process that could leave a group would get access to files that
     // are closed to that group.
     fs::write("/proc/self/setgroups", "deny")?;
     fs::write("/proc/self/uid_map", format!("{user} {user} 1"))?;
     fs::write("/proc/self/gid_map", format!("{group} {group} 1"))
+}
+
+/// A user namespace without processes, with these lines in its `uid_map` and its `gid_map`.
+pub(super) fn with_maps(users: &str, groups: &str) -> io::Result<Sandbox> {
+    // Nobody can leave a user namespace, so a child creates it, and lives until its socket closes.
+    let (mut ours, mut theirs) = UnixStream::pair()?;
+    let Some(child) = sys::fork()? else {
+        drop(ours);
+        let made = sys::unshare_users().and_then(|()| theirs.write_all(&[0]));
+        sys::exit_now(made.and_then(|()| theirs.read_exact(&mut [0])).is_err().into())
+    };
+    drop(theirs);
+    let mut map = || {
+        let refused = |_| {
+            io::Error::other("the kernel refuses a user namespace; see user.max_user_namespaces")
+        };
+        ours.read_exact(&mut [0]).map_err(refused)?;
+        let pid = child.as_raw_pid();
+        fs::write(format!("/proc/{pid}/uid_map"), users)?;
+        fs::write(format!("/proc/{pid}/gid_map"), groups)?;
+        Sandbox::of_process(pid, &["user"])
+    };
+    let namespace = map();
+    drop(ours);
+    waitpid(Some(child), WaitOptions::empty())?;
+    namespace
 }
 
 /// Gives up all capabilities but the one for mounts. Each child has to call [`leave_mounting_to_reaper`].

@@ -18,7 +18,7 @@ fn shell(script: &str) -> Job {
 #[tokio::test]
 async fn concurrent_jobs_have_directories_of_their_own_and_leave_nothing() {
     let mut node = Node::new();
-    let job = shell("mkdir made && pwd");
+    let job = shell("mkdir made && pwd").unconfined();
     for output in try_join_all((0..30).map(|_| job.output(&node.executor))).await.unwrap() {
         assert!(output.status.success(), "{output:?}");
         assert!(!std::fs::exists(str::from_utf8(&output.stdout).unwrap().trim()).unwrap());
@@ -43,7 +43,7 @@ async fn a_dead_shim_ends_no_job_and_is_replaced() {
 async fn a_job_whose_reaper_dies_is_lost_with_all_its_descendants() {
     let node = Node::new();
     let token = token();
-    let job = shell("(sleep 600; :) & kill -9 $PPID; wait").arg(&token);
+    let job = shell("(sleep 600; :) & kill -9 $PPID; wait").arg(&token).unconfined();
     assert_eq!(job.output(&node.executor).await.unwrap_err().kind(), JobErrorKind::Lost);
     eventually("they end", async || processes(&token).is_empty()).await;
 }

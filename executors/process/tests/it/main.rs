@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod adoption;
+mod confinement;
 mod conformance;
 mod deadline;
 mod descendants;

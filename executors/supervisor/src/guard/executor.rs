@@ -242,6 +242,10 @@ impl Executor for Guarded {
         self.ask("start", &task.to_string(), self.executor.start_until(task, deadline)).await
     }
 
+    fn boot_time(&self) -> Duration {
+        self.executor.boot_time()
+    }
+
     async fn extend_deadline(&self, pod: &Uid, deadline: Duration) -> Result<(), Error> {
         self.ask("extend_deadline", pod.as_str(), self.executor.extend_deadline(pod, deadline))
             .await

@@ -15,13 +15,18 @@ pub(super) struct Unframer {
     /// The start of a log line that has not arrived completely.
     pending: Vec<u8>,
     /// The last line has no line break yet: its tag was `P`.
-    open: bool,
+    pub(super) open: bool,
 }
 
 impl Unframer {
     /// Creates the converter with these settings.
     pub(super) fn new(timestamps: bool, since_ms: Option<i64>) -> Self {
         Self { timestamps, since_ms, ..Self::default() }
+    }
+
+    /// How many of the bytes that it was given belong to a line that is not complete.
+    pub(super) fn pending_bytes(&self) -> u64 {
+        self.pending.len() as u64
     }
 
     /// Appends to `out` the output that these bytes of a log file contain.

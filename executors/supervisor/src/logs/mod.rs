@@ -5,10 +5,13 @@
 //!
 //! Unstable: only for Quorate's own crates.
 
+mod chunks;
 mod follow;
 mod lines;
 mod reader;
 
+pub(crate) use chunks::chunks;
+pub use chunks::{LogChunk, LogPosition};
 pub use follow::{Runs, follow};
 
 use bytes::Bytes;

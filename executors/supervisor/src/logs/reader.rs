@@ -3,7 +3,9 @@
 use super::lines::{Unframer, is_before};
 use crate::support::{find_file, if_exists};
 use quorate_executor::LogFile;
+use quorate_types::fnv;
 use rustix::fs::{Mode, OFlags};
+use serde::{Deserialize, Serialize};
 use std::fs::{File, Metadata};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -29,6 +31,20 @@ pub(super) struct Reader {
     unframer: Unframer,
     /// Number of bytes that are still to be read, over all files; `None` means no limit.
     left: Option<u64>,
+    /// Whether it fails where it would skip output that has been deleted.
+    refuses_gaps: bool,
+    /// Whether the output began in an earlier log.
+    has_switched: bool,
+}
+
+/// The end of a line in one file of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Place {
+    /// Its [`fingerprint`].
+    file: u32,
+    offset: u64,
+    /// The program's line goes on after it.
+    is_within_line: bool,
 }
 
 impl Reader {
@@ -40,6 +56,31 @@ impl Reader {
     /// Continues with another log, as part of the same output.
     pub(super) fn switch_to(&mut self, path: PathBuf) {
         (self.path, self.file) = (path, None);
+        self.has_switched = true;
+    }
+
+    pub(super) fn refusing_gaps(self) -> Self {
+        Self { refuses_gaps: true, ..self }
+    }
+
+    /// Where the output that it has returned ends; `None` before the first file.
+    pub(super) fn place(&mut self) -> io::Result<Option<Place>> {
+        let Some(file) = &mut self.file else { return Ok(None) };
+        let offset = file.stream_position()?.saturating_sub(self.unframer.pending_bytes());
+        Ok(Some(Place { file: fingerprint(file)?, offset, is_within_line: self.unframer.open }))
+    }
+
+    /// Continues where an earlier reader has stopped.
+    pub(super) fn resume(&mut self, place: Place) -> io::Result<()> {
+        for mut file in files(&self.path)? {
+            if fingerprint(&file)? == place.file && place.offset <= file.metadata()?.len() {
+                file.seek(SeekFrom::Start(place.offset))?;
+                self.file = Some(file);
+                self.unframer.open = place.is_within_line;
+                return Ok(());
+            }
+        }
+        Err(deleted())
     }
 
     /// Reads what exists now: everything, or only this many of the last lines.
@@ -69,8 +110,7 @@ impl Reader {
     /// A file cannot be read.
     pub(super) fn skip_to_last(&mut self, lines: usize) -> io::Result<u64> {
         let (mut tail, mut later) = (Tail { wanted: lines, found: 0 }, 0);
-        let mut next = open(LogFile::parts(&self.path).last())?;
-        while let Some(mut file) = next {
+        for mut file in files(&self.path)?.into_iter().rev() {
             let length = file.metadata()?.len();
             if let Some(begin) = tail.begin(&file, length)? {
                 file.seek(SeekFrom::Start(begin))?;
@@ -78,7 +118,6 @@ impl Reader {
                 return Ok(later + length - begin);
             }
             later += length;
-            next = self.file_before(&file)?;
         }
         Ok(later)
     }
@@ -107,7 +146,10 @@ impl Reader {
             match next {
                 _ if !output.is_empty() => return Ok(output),
                 _ if read.is_err() => return read.map(|_| output),
-                Some(next) if bytes.is_empty() => self.enter(next)?,
+                Some(Next { follows_gap: true, .. }) if bytes.is_empty() && self.refuses_gaps => {
+                    return Err(deleted());
+                }
+                Some(next) if bytes.is_empty() => self.enter(next.file)?,
                 None if bytes.is_empty() && self.left.is_some() => {
                     return Err(io::Error::other(
                         "the log was rotated and removed while it was read",
@@ -131,21 +173,60 @@ impl Reader {
     }
 
     /// The file after the current one, if there is one.
-    fn next_file(&self) -> io::Result<Option<File>> {
+    fn next_file(&self) -> io::Result<Option<Next>> {
         let read = self.file.as_ref().map(identity).transpose()?;
         if read.is_some() && identity_at(&self.path)? == read {
             return Ok(None);
         }
-        let parts = LogFile::parts(&self.path);
-        open(parts.get(position(&parts, read)?.map_or(0, |known| known + 1)))
+        let files = files(&self.path)?;
+        let identities = files.iter().map(identity).collect::<io::Result<Vec<_>>>()?;
+        let known = identities.into_iter().position(|it| Some(it) == read);
+        // Only a log that has all its files can have lost its first one.
+        let may_lack_start = self.has_switched && files.len() == LogFile::names(&self.path).count();
+        let follows_gap = known.is_none() && (read.is_some() || may_lack_start);
+        Ok(files
+            .into_iter()
+            .nth(known.map_or(0, |known| known + 1))
+            .map(|file| Next { file, follows_gap }))
     }
+}
 
-    /// The file before this one, if there is one.
-    fn file_before(&self, file: &File) -> io::Result<Option<File>> {
-        let parts = LogFile::parts(&self.path);
-        let known = position(&parts, Some(identity(file)?))?;
-        open(known.and_then(|known| parts.get(known.checked_sub(1)?)))
+struct Next {
+    file: File,
+    /// Output before it may have been deleted unread.
+    follows_gap: bool,
+}
+
+pub(super) fn deleted() -> io::Error {
+    io::Error::new(
+        io::ErrorKind::NotFound,
+        "the output after this position has been deleted, as a log is rotated",
+    )
+}
+
+/// The files of a log, oldest first. They are opened in the direction in which a rotation moves them, so none is missed.
+fn files(path: &Path) -> io::Result<Vec<File>> {
+    let mut files = Vec::new();
+    let mut seen = Vec::new();
+    for name in LogFile::names(path) {
+        let Some(file) = open(&name)? else { continue };
+        let identity = identity(&file)?;
+        if !seen.contains(&identity) {
+            seen.push(identity);
+            files.insert(0, file);
+        }
     }
+    Ok(files)
+}
+
+/// Tells a file from the others of its log, and from a later one with its inode: by the start of its first line.
+fn fingerprint(file: &File) -> io::Result<u32> {
+    let mut head = [0; HEAD];
+    let length = file.read_at(&mut head, 0)?;
+    let line = head[..length].iter().copied().take_while(|byte| *byte != b'\n');
+    let hash = fnv::hash64(file.metadata()?.ino().to_le_bytes().into_iter().chain(line));
+    // Positions pass through JSON, where not every reader keeps 64 bits.
+    Ok(u32::try_from((hash ^ (hash >> 32)) & u64::from(u32::MAX)).unwrap_or_default())
 }
 
 /// Device and inode of a file, which a rename does not change.
@@ -164,23 +245,14 @@ fn metadata(path: &Path) -> io::Result<Option<Metadata>> {
     if_exists(find_file(path).and_then(|it| it.metadata()))
 }
 
-/// The position of a file in this list, if it is there.
-fn position(parts: &[PathBuf], file: Option<Identity>) -> io::Result<Option<usize>> {
-    for (at, part) in parts.iter().enumerate() {
-        if file.is_some() && identity_at(part)? == file {
-            return Ok(Some(at));
-        }
-    }
-    Ok(None)
-}
-
-fn open(part: Option<&PathBuf>) -> io::Result<Option<File>> {
+fn open(part: &Path) -> io::Result<Option<File>> {
     // A FIFO in the place of a log must not hold the reader up.
     let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let open = |part: &Path| -> io::Result<File> {
-        Ok(rustix::fs::open(find_file(part)?.proc_path(), flags, Mode::empty())?.into())
-    };
-    part.map_or(Ok(None), |part| if_exists(open(part)))
+    if_exists(
+        find_file(part).and_then(|found| {
+            Ok(rustix::fs::open(found.proc_path(), flags, Mode::empty())?.into())
+        }),
+    )
 }
 
 /// The offset of a line before which the file has only lines that are older than a time. It reads one timestamp in

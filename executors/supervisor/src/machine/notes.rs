@@ -72,6 +72,11 @@ impl Notes {
         self.runs.entry(container.to_owned()).or_default().launched = true;
     }
 
+    /// Whether the machine has restarted since the current run of a container began.
+    pub(crate) fn is_from_before_reboot(&self, container: &str) -> bool {
+        self.runs.get(container).is_some_and(|run| run.outdated)
+    }
+
     /// Whether the latest run of a container may have started before a reboot, even if nothing else shows that.
     pub(super) fn was_launched_before_reboot(&self, container: &str) -> bool {
         self.runs.get(container).is_some_and(|run| run.launched && run.outdated)

@@ -4,8 +4,10 @@
 //! [`MAX_COMMANDS`], so that they do not pile up.
 
 use super::check::{Answer, check};
+use super::verdictless::{is_of_checker, stall};
 use super::{Connector, Probe, ProbeAction, Subject, exec};
 use quorate_seams::{SharedClock, Task, spawn, timeout};
+use std::future::pending;
 
 const MAX_COMMANDS: usize = 8;
 
@@ -17,8 +19,34 @@ pub(super) struct Attempts {
 }
 
 impl Attempts {
-    /// Runs the next attempt, like [`check`].
+    /// Runs the next attempt, like [`check`]. The outer error says why the attempt has no result.
     pub(super) async fn next(
+        &mut self,
+        gate: &dyn Connector,
+        probe: &Probe,
+        subject: &Subject,
+        clock: &SharedClock,
+    ) -> Result<Answer, String> {
+        let mut lost = None;
+        let watch = async {
+            lost = Some(stall(&**clock, probe.timeout).await);
+            pending().await
+        };
+        let answer = tokio::select! {
+            biased;
+            never = watch => never,
+            answer = self.attempt(gate, probe, subject, clock) => answer,
+        };
+        match (answer, lost) {
+            (Err(error), _) if is_of_checker(&error) => Err(error.to_string()),
+            (Err(error), Some(lost)) => {
+                Err(format!("{error}, while this process did not run for {lost:?}"))
+            }
+            (answer, _) => Ok(answer),
+        }
+    }
+
+    async fn attempt(
         &mut self,
         gate: &dyn Connector,
         probe: &Probe,

@@ -18,6 +18,7 @@ mod grpc;
 mod runner;
 mod state;
 pub mod tls;
+mod verdictless;
 
 pub use check::{Answer, Subject, execute};
 pub use connector::{Connector, Direct};

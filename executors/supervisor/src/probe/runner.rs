@@ -202,9 +202,20 @@ impl ProbeSet {
         let running = spawn(async move {
             let mut state = resumed.map_or_else(ProbeState::default, ProbeState::resumed);
             let (mut attempts, mut has_warned) = (Attempts::default(), false);
+            let mut lacks_result = false;
             clock.sleep(probe.initial_delay).await;
             loop {
-                let answer = attempts.next(&*gate, &probe, &subject, &clock).await;
+                let answer = match attempts.next(&*gate, &probe, &subject, &clock).await {
+                    Ok(answer) => answer,
+                    Err(reason) => {
+                        if !std::mem::replace(&mut lacks_result, true) {
+                            tracing::warn!(%task, reason, "a check cannot be made, so its last result stays");
+                        }
+                        clock.sleep(probe.period).await;
+                        continue;
+                    }
+                };
+                lacks_result = false;
                 if let Some(counters) = &counters {
                     counters.probed(&task, kind, answer.is_ok());
                 }

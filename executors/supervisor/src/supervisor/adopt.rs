@@ -1,6 +1,7 @@
 //! Finds the tasks that the previous supervisor has left with an executor, and passes the executor's hints on.
 
 use super::node::{Backend, Node};
+use crate::program::TASK;
 use futures::StreamExt;
 use futures::future::join;
 use quorate_executor::{Error, Found, Observed, Stop, TaskId};
@@ -39,7 +40,7 @@ async fn adopt(node: &Node, backend: &Backend) {
             Ok(Some(tasks)) => {
                 backend.found.send_replace(Some(tasks));
                 node.changes.send_replace(());
-                return;
+                return watch_strays(node, backend).await;
             }
             Ok(None) => {}
             Err(error) => tracing::warn!(%error, "cannot list the executor's tasks, trying again"),
@@ -49,6 +50,29 @@ async fn adopt(node: &Node, backend: &Backend) {
     }
 }
 
+/// Returns when no stray task is left.
+async fn watch_strays(node: &Node, backend: &Backend) {
+    while !backend.strays.lock().is_empty() {
+        node.clock.sleep(RETRY.limit).await;
+        if let Ok(found) = backend.executor.adopt().await {
+            *backend.strays.lock() = strays(node, &found);
+        }
+    }
+}
+
+/// Describes the running tasks of other supervisors. They are left alone, because such a supervisor may share the executor.
+fn strays(node: &Node, found: &[Found]) -> Vec<String> {
+    let is_id = |text: &str| text.len() == 16 && u64::from_str_radix(text, 16).is_ok();
+    let is_of_other = |Found { task, .. }: &&Found| {
+        task.name == TASK && !node.owns(&task.pod) && task.pod.as_str().split('-').all(is_id)
+    };
+    let describe = |found: &Found| match &found.observed {
+        Observed::Running(started) => Some(format!("{} ({})", found.task.pod, started.external_id)),
+        _ => None,
+    };
+    found.iter().filter(is_of_other).filter_map(describe).collect()
+}
+
 /// The tasks of known programs; `None` while a task is left whose record is lost. Such a task is killed, because its
 /// program may be started again. Tasks of others are left alone.
 async fn list(node: &Node, backend: &Backend) -> Result<Option<Vec<TaskId>>, Error> {
@@ -56,6 +80,7 @@ async fn list(node: &Node, backend: &Backend) -> Result<Option<Vec<TaskId>>, Err
     let found = executor.adopt().await?;
     let is_known = |found: &Found| node.slots.lock().by_uid.contains_key(&found.task.pod);
     let (known, mut orphans): (Vec<_>, Vec<_>) = found.into_iter().partition(is_known);
+    *backend.strays.lock() = strays(node, &orphans);
     orphans.retain(|found| node.owns(&found.task.pod));
     let may_run =
         |found: &&Found| matches!(found.observed, Observed::Running(_) | Observed::Unreachable(_));

@@ -15,6 +15,7 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// The format of the records that this program reads and writes.
 const FORMAT: u32 = 1;
@@ -26,11 +27,14 @@ const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 pub struct Extras {
     /// It runs only until the deadline that [`Entry::extend`](crate::unstable::Entry::extend) gives it.
     pub has_deadline: bool,
+    /// How far ahead such a deadline lies at most; unknown in records of release 0.5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deadline_length: Option<Duration>,
     /// Further variables.
     pub env: Vec<(String, String)>,
     /// The resources that are reserved for it.
     pub needs: BTreeMap<String, u64>,
-    /// Its devices, by resource.
+    /// Its devices, by resource. It must not use a resource that is listed without names.
     pub devices: BTreeMap<String, Vec<String>>,
 }
 
@@ -159,6 +163,13 @@ impl Directory {
     pub(super) fn save(&self, record: &Record) -> io::Result<()> {
         let bytes = record::encode(&Numbered { format: FORMAT, record })?;
         disk::replace(&*self.disk, &self.record_path(&record.uid), &bytes)
+    }
+
+    /// Writes and removes a file as large as a record.
+    pub(super) fn try_writing(&self) -> io::Result<()> {
+        let path = self.programs().join("probe");
+        disk::replace(&*self.disk, &path, &[0; 16 << 10])?;
+        disk::remove_file(&*self.disk, &path)
     }
 
     /// Removes a program's files and logs, and then its record.

@@ -3,14 +3,18 @@
 use super::directory::{Directory, Extras, Record};
 use super::node::{Backend, Node, Slots};
 use super::slot::{Desired, Entry, Slot, View};
-use super::{adopt, output, worker};
+use super::{adopt, output, removal, worker};
 use crate::guard::{Guard, Guarded};
 use crate::journal::{self, FileError, Journal};
-use crate::{Error, LogOptions, Program, ProgramState, ProgramStatus, SupervisorOptions};
+use crate::logs::on_disk;
+use crate::{
+    Error, LogChunk, LogOptions, LogPosition, Program, ProgramState, ProgramStatus,
+    SupervisorOptions,
+};
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::BoxStream;
-use quorate_executor::{Health, SharedExecutor, is_plain_name};
+use quorate_executor::{Health, SharedExecutor, is_disk_full, is_plain_name};
 use quorate_seams::sync::Mutex;
 use quorate_seams::{Seams, TaskSet, spawn_blocking, timeout};
 use std::collections::BTreeMap;
@@ -18,7 +22,7 @@ use std::io::{self, ErrorKind};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 const MAX_NAME_BYTES: usize = 96;
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -51,7 +55,9 @@ impl Supervisor {
         let backend = |executor: &SharedExecutor| Backend {
             executor: Guarded::wrap(executor, &guard, None),
             found: watch::Sender::new(None),
+            strays: Mutex::default(),
         };
+        let (removals, to_remove) = mpsc::unbounded_channel();
         let node = Arc::new(Node {
             clock: seams.clock,
             random: seams.random,
@@ -63,8 +69,11 @@ impl Supervisor {
             back_off: options.back_off,
             slots: Default::default(),
             changes: watch::Sender::new(()),
+            disk_error: Mutex::default(),
+            removals,
         });
         let this = Self { node, tasks: Arc::default() };
+        this.tasks.spawn(removal::attend(Arc::clone(&this.node), to_remove));
         let mut entries: BTreeMap<_, _> =
             entries.into_iter().map(|it| (it.record.uid.clone(), it)).collect();
         for record in records {
@@ -73,7 +82,7 @@ impl Supervisor {
         }
         for uid in entries.into_keys() {
             let node = Arc::clone(&this.node);
-            this.tasks.spawn(async move { drop(worker::erase(&node, &uid).await) });
+            this.tasks.spawn(async move { drop(removal::erase(&node, &uid).await) });
         }
         for backend in 0..this.node.backends.len() {
             this.tasks.spawn(adopt::attend(Arc::clone(&this.node), backend));
@@ -91,7 +100,7 @@ impl Supervisor {
     /// # Errors
     /// [`Error::Refused`], or the disk fails. The supervisor then keeps trying.
     pub async fn run(&self, name: &str, program: impl Into<Program>) -> Result<(), Error> {
-        self.run_program(name, &program.into()).await
+        self.run_program(name, program.into()).await
     }
 
     /// Stops a program within its grace period, and waits for its end. Its status and its logs stay.
@@ -155,10 +164,46 @@ impl Supervisor {
         Ok(output::follow(&self.node, self.slot(name)?, &options))
     }
 
+    /// The output of a program up to now, in chunks that say where they end. It begins just after a position that an
+    /// earlier chunk had, and goes on across rotations and restarts. Without a position, it begins where the options say.
+    /// `limit_bytes` cuts no chunk, and ends the stream after the chunk that reaches the limit.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`]. If output after the position may have been deleted, the last item is an error of the kind
+    /// [`NotFound`](ErrorKind::NotFound).
+    pub fn log_chunks(
+        &self,
+        name: &str,
+        after: Option<LogPosition>,
+        options: LogOptions,
+    ) -> Result<BoxStream<'static, io::Result<LogChunk>>, Error> {
+        Ok(output::chunks(&self.node, self.slot(name)?, after, &options, false))
+    }
+
+    /// Like [`log_chunks`](Self::log_chunks), but goes on with new output until the program has ended for good.
+    ///
+    /// # Errors
+    /// As for [`log_chunks`](Self::log_chunks).
+    pub fn follow_log_chunks(
+        &self,
+        name: &str,
+        after: Option<LogPosition>,
+        options: LogOptions,
+    ) -> Result<BoxStream<'static, io::Result<LogChunk>>, Error> {
+        Ok(output::chunks(&self.node, self.slot(name)?, after, &options, true))
+    }
+
     #[quorate_macros::boxed]
-    async fn run_program(&self, name: &str, program: &Program) -> Result<(), Error> {
+    async fn run_program(&self, name: &str, mut program: Program) -> Result<(), Error> {
+        program.set_of_release_0_5(false);
+        if let Some(slot) = self.node.slot(name) {
+            let mut stored = program.without_secrets();
+            stored.continue_as(&slot.record.program);
+            program.set_of_release_0_5(stored.is_of_release_0_5());
+        }
+        let program = &program;
         let slot = loop {
-            let (slot, is_new) = self.insert(name, program, Extras::default())?;
+            let (slot, is_new) = self.insert(name, program, None)?;
             // Only a worker that has read its journal knows whether the program was stopped.
             let view =
                 if is_new { View::default() } else { slot.until(|view| view.is_settled).await };
@@ -221,8 +266,10 @@ impl Supervisor {
         &self,
         name: &str,
         program: &Program,
-        extras: Extras,
+        of_cluster: Option<Extras>,
     ) -> Result<(Arc<Slot>, bool), Error> {
+        let may_be_refused = of_cluster.is_some();
+        let extras = of_cluster.unwrap_or_default();
         let node = &self.node;
         let executor = self.executor_for(name, program, extras.has_deadline)?;
         let mut slots = node.slots.lock();
@@ -245,6 +292,8 @@ impl Supervisor {
                 ..Desired::default()
             }),
             view: watch::Sender::new(View { is_settled: true, ..View::default() }),
+            may_be_refused,
+            removals: node.removals.downgrade(),
         });
         slots.insert(&slot);
         self.tasks.spawn(worker::run(Arc::clone(node), Arc::clone(&slot), None));
@@ -266,6 +315,8 @@ impl Supervisor {
                 is_recorded: true,
                 ..View::default()
             }),
+            may_be_refused: false,
+            removals: self.node.removals.downgrade(),
         });
         self.node.slots.lock().insert(&slot);
         self.tasks.spawn(worker::run(Arc::clone(&self.node), slot, entry));
@@ -310,11 +361,25 @@ impl Supervisor {
 
     /// Like [`Self::run`] for a new name, without waiting.
     pub fn submit(&self, name: &str, program: &Program, extras: Extras) -> Result<Entry, Error> {
-        self.insert(name, program, extras).map(|(slot, _)| Entry::of(&slot))
+        self.check_disk(name)?;
+        self.insert(name, program, Some(extras)).map(|(slot, _)| Entry::of(&slot))
+    }
+
+    /// Why a program that was submitted is gone without having been started. The reason is returned once.
+    #[must_use]
+    pub fn take_refusal(&self, name: &str) -> Option<String> {
+        self.node.slots.lock().refusals.remove(name)
+    }
+
+    fn check_disk(&self, name: &str) -> Result<(), Error> {
+        self.node
+            .disk_problem()
+            .map_or(Ok(()), |reason| Err(Error::Refused { name: name.to_owned(), reason }))
     }
 
     /// Fails as [`Self::submit`] would.
     pub fn check(&self, name: &str, program: &Program, has_deadline: bool) -> Result<(), Error> {
+        self.check_disk(name)?;
         self.executor_for(name, program, has_deadline)?;
         self.ports_for(name, program, &self.node.slots.lock()).map(drop)
     }
@@ -325,18 +390,52 @@ impl Supervisor {
         self.node.backend_for(program.job()).is_none_or(|backend| backend.found.borrow().is_some())
     }
 
-    /// The kind of each executor, and whether it is healthy.
-    pub async fn executors(&self) -> Vec<(String, bool)> {
-        let ask = async |Backend { executor, .. }: &Backend| {
-            let health = timeout(&*self.node.clock, HEALTH_TIMEOUT, executor.health()).await;
-            (executor.kind().to_owned(), health == Some(Health::Healthy))
-        };
+    /// Asks the executors and the disk how they are.
+    pub async fn health(&self) -> NodeHealth {
+        self.probe_disk().await;
+        let of_disk = self.node.disk_problem();
         let mut answers = Vec::new();
-        for backend in &self.node.backends {
-            answers.push(ask(backend));
+        for Backend { executor, .. } in &self.node.backends {
+            answers.push(timeout(&*self.node.clock, HEALTH_TIMEOUT, executor.health()));
         }
-        join_all(answers).await
+        let mut health =
+            NodeHealth { executors: Vec::new(), problems: Vec::from_iter(of_disk.clone()) };
+        for (backend, answer) in self.node.backends.iter().zip(join_all(answers).await) {
+            let kind = backend.executor.kind();
+            health
+                .executors
+                .push((kind.to_owned(), answer == Some(Health::Healthy) && of_disk.is_none()));
+            if let Some(Health::Unhealthy(reason)) = answer {
+                health.problems.push(format!("the executor {kind} does not work: {reason}"));
+            }
+            let strays = backend.strays.lock();
+            if !strays.is_empty() {
+                let list = strays.join(", ");
+                health.problems.push(format!("the executor {kind} runs programs of which the supervisor has no record: {list}"));
+            }
+        }
+        health
     }
+
+    /// Writes only if the disk has failed or looks full.
+    async fn probe_disk(&self) {
+        let has_failed = self.node.disk_error.lock().is_some();
+        let directory = &self.node.directory;
+        if has_failed || (directory.is_real() && is_disk_full(&directory.path)) {
+            let node = Arc::clone(&self.node);
+            let written = on_disk(move || node.directory.try_writing()).await;
+            *self.node.disk_error.lock() = written.err().map(|error| error.to_string());
+        }
+    }
+}
+
+/// How a supervisor's machine is doing.
+#[derive(Clone, Debug)]
+pub struct NodeHealth {
+    /// The kind of each executor, and whether programs can be started with it.
+    pub executors: Vec<(String, bool)>,
+    /// What an operator has to mend.
+    pub problems: Vec<String>,
 }
 
 async fn open(options: &SupervisorOptions, seams: &Seams) -> Result<Contents, FileError> {

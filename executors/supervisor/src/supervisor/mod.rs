@@ -6,11 +6,13 @@ mod handle;
 mod node;
 mod output;
 mod ports;
+mod published;
+mod removal;
 mod report;
 mod slot;
 mod start;
 mod worker;
 
 pub use directory::Extras;
-pub use handle::Supervisor;
+pub use handle::{NodeHealth, Supervisor};
 pub use slot::Entry;

@@ -6,12 +6,13 @@ use crate::RestartBackOff;
 use crate::journal::Journal;
 use quorate_executor::{JobSpec, SharedExecutor, TaskId, Uid};
 use quorate_seams::sync::Mutex;
-use quorate_seams::{SharedClock, SharedRandom};
-use std::collections::{BTreeMap, BTreeSet};
+use quorate_seams::{Monotonic, SharedClock, SharedRandom};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Range;
 use std::sync::Arc;
-use tokio::sync::watch;
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
 
 #[derive(Debug)]
 pub(super) struct Node {
@@ -26,6 +27,10 @@ pub(super) struct Node {
     pub(super) slots: Mutex<Slots>,
     /// Signals each change of a program's status, or of the set of programs.
     pub(super) changes: watch::Sender<()>,
+    /// The error of the directory's disk, for as long as programs cannot be recorded there.
+    pub(super) disk_error: Mutex<Option<String>>,
+    /// Takes the programs that are to be removed.
+    pub(super) removals: mpsc::UnboundedSender<Arc<Slot>>,
 }
 
 /// An executor, and what it held when the supervisor started.
@@ -34,13 +39,18 @@ pub(super) struct Backend {
     pub(super) executor: SharedExecutor,
     /// `None` until the tasks have been listed, and those without a program are gone.
     pub(super) found: watch::Sender<Option<Vec<TaskId>>>,
+    /// The running tasks that some other supervisor has started, such as one whose directory is lost.
+    pub(super) strays: Mutex<Vec<String>>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Slots {
     pub(super) by_name: BTreeMap<String, Arc<Slot>>,
     pub(super) by_uid: BTreeMap<Uid, Arc<Slot>>,
-    pub(super) ports: BTreeSet<u16>,
+    /// How many programs have each port. Just after an adoption, one that has ended may share its port with a later one.
+    pub(super) ports: BTreeMap<u16, usize>,
+    /// Why programs were given up before their first start, by their names, until a cluster has asked.
+    pub(super) refusals: BTreeMap<String, String>,
 }
 
 impl Node {
@@ -61,6 +71,25 @@ impl Node {
         Uid::from_stored(format!("{}-{:016x}", self.directory.id, self.random.next_u64()))
     }
 
+    /// A boot time of this supervisor's clock on the clock of an executor. A pause between the two readings makes the
+    /// result earlier, never later.
+    pub(super) fn on_clock_of(&self, executor: &SharedExecutor, deadline: Monotonic) -> Duration {
+        if !self.directory.is_real() {
+            return deadline.0;
+        }
+        let now = Monotonic(executor.boot_time());
+        (now + (deadline - self.clock.boot_time())).0
+    }
+
+    /// Why no program can be recorded now.
+    pub(super) fn disk_problem(&self) -> Option<String> {
+        let error = self.disk_error.lock().clone()?;
+        Some(format!(
+            "the disk of the supervisor's directory {} fails: {error}",
+            self.directory.path.display()
+        ))
+    }
+
     pub(super) fn owns(&self, uid: &Uid) -> bool {
         uid.as_str().split_once('-').is_some_and(|(id, _)| id == self.directory.id)
     }
@@ -70,14 +99,26 @@ impl Slots {
     pub(super) fn insert(&mut self, slot: &Arc<Slot>) {
         self.by_name.insert(slot.record.name.clone(), Arc::clone(slot));
         self.by_uid.insert(slot.record.uid.clone(), Arc::clone(slot));
-        self.ports.extend(slot.ports.lock().values());
+        self.take_ports(slot.ports.lock().values());
     }
 
     pub(super) fn remove(&mut self, slot: &Slot) {
         self.by_name.remove(&slot.record.name);
         self.by_uid.remove(&slot.record.uid);
-        for port in slot.ports.lock().values() {
-            self.ports.remove(port);
+        self.release_ports(std::mem::take(&mut *slot.ports.lock()).values());
+    }
+
+    pub(super) fn take_ports<'a>(&mut self, ports: impl IntoIterator<Item = &'a u16>) {
+        for port in ports {
+            *self.ports.entry(*port).or_default() += 1;
+        }
+    }
+
+    pub(super) fn release_ports<'a>(&mut self, ports: impl IntoIterator<Item = &'a u16>) {
+        for port in ports {
+            if let Some(holders @ 2..) = self.ports.remove(port) {
+                self.ports.insert(*port, holders - 1);
+            }
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::node::Node;
 use super::slot::{Slot, View};
 use crate::logs::{self, Runs};
-use crate::{Error, LogOptions};
+use crate::{Error, LogChunk, LogOptions, LogPosition};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use std::io;
@@ -22,6 +22,18 @@ pub(super) fn follow(node: &Arc<Node>, slot: Arc<Slot>, options: &LogOptions) ->
     let attempt = attempt(&slot, options);
     let runs = ProgramRuns { node: Arc::downgrade(node), slot };
     logs::follow(Box::new(runs), attempt, options, node.clock.clone())
+}
+
+pub(super) fn chunks(
+    node: &Arc<Node>,
+    slot: Arc<Slot>,
+    after: Option<LogPosition>,
+    options: &LogOptions,
+    follows: bool,
+) -> BoxStream<'static, io::Result<LogChunk>> {
+    let attempt = attempt(&slot, options);
+    let runs = ProgramRuns { node: Arc::downgrade(node), slot };
+    logs::chunks(Box::new(runs), attempt, after, options, follows.then(|| node.clock.clone()))
 }
 
 /// The run with which the output begins.

@@ -4,7 +4,7 @@ use super::directory::Record;
 use super::node::{Node, Slots};
 use super::slot::Slot;
 use crate::logs::on_disk;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, TcpListener, UdpSocket};
 use std::ops::Range;
@@ -17,7 +17,8 @@ impl Node {
         names: &[String],
         slots: &Slots,
     ) -> Option<BTreeMap<String, u16>> {
-        choose(names, &self.ports, &slots.ports, self.random.next_u64(), |port| self.is_free(port))
+        let is_free = |port| !slots.ports.contains_key(&port) && self.is_free(port);
+        choose(names, &self.ports, self.random.next_u64(), is_free)
     }
 
     /// Gives a program that does not run other ports in place of those that something else has taken, such as a program of another
@@ -35,7 +36,7 @@ impl Node {
         let record = Record { ports: ports.clone(), ..slot.record.clone() };
         let node = Arc::clone(self);
         if let Err(error) = on_disk(move || node.directory.save(&record)).await {
-            self.release_ports(fresh.values());
+            self.slots.lock().release_ports(fresh.values());
             return Err(error);
         }
         tracing::info!(
@@ -45,22 +46,15 @@ impl Node {
             "a program gets other ports, because its own are in use"
         );
         *slot.ports.lock() = ports;
-        self.release_ports(&former);
+        self.slots.lock().release_ports(&former);
         Ok(true)
     }
 
     fn reserve_ports(&self, names: &[String]) -> Option<BTreeMap<String, u16>> {
         let mut slots = self.slots.lock();
         let ports = self.choose_ports(names, &slots)?;
-        slots.ports.extend(ports.values());
+        slots.take_ports(ports.values());
         Some(ports)
-    }
-
-    fn release_ports<'a>(&self, ports: impl IntoIterator<Item = &'a u16>) {
-        let mut slots = self.slots.lock();
-        for port in ports {
-            slots.ports.remove(port);
-        }
     }
 
     fn is_free(&self, port: u16) -> bool {
@@ -72,14 +66,13 @@ impl Node {
 fn choose(
     names: &[String],
     range: &Range<u16>,
-    taken: &BTreeSet<u16>,
     random: u64,
     is_free: impl Fn(u16) -> bool,
 ) -> Option<BTreeMap<String, u16>> {
     let offset = random.checked_rem(range.len() as u64).unwrap_or_default();
     let first = range.start + u16::try_from(offset).unwrap_or_default();
     let candidates = (first..range.end).chain(range.start..first);
-    let mut free = candidates.filter(|port| !taken.contains(port) && is_free(*port));
+    let mut free = candidates.filter(|port| is_free(*port));
     names.iter().map(|name| Some((name.clone(), free.next()?))).collect()
 }
 
@@ -99,11 +92,12 @@ mod tests {
     #[test]
     fn ports_that_are_taken_or_in_use_are_passed_over() {
         let names = ["a".to_owned(), "b".to_owned()];
-        let taken = BTreeSet::from([13]);
-        let chosen = choose(&names, &(10..14), &taken, 2, |port| port != 10).unwrap();
+        let taken = [13];
+        let chosen =
+            choose(&names, &(10..14), 2, |port| port != 10 && !taken.contains(&port)).unwrap();
         assert_eq!(Vec::from_iter(chosen.into_values()), [12, 11]);
-        assert_eq!(choose(&names, &(12..14), &taken, 0, |_| true), None);
-        assert_eq!(choose(&[], &(0..0), &taken, 7, |_| true), Some(BTreeMap::new()));
+        assert_eq!(choose(&names, &(12..14), 0, |port| !taken.contains(&port)), None);
+        assert_eq!(choose(&[], &(0..0), 7, |_| true), Some(BTreeMap::new()));
 
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();

@@ -94,8 +94,11 @@ impl Facts<'_> {
             (ExitCause::ExecutorLost, ..) => {
                 "it was lost with its machine or its executor".to_owned()
             }
+            // An engine reports a kill as this code.
+            (_, None | Some(137), _, Some(limit)) => {
+                format!("it was killed after its timeout of {limit:?}")
+            }
             (_, Some(code), ..) => format!("it exited with code {code}"),
-            (.., Some(limit)) => format!("it was killed after its timeout of {limit:?}"),
             (_, _, Some(signal), _) => format!("it was killed by signal {signal}"),
             _ => "it ended".to_owned(),
         }

@@ -6,7 +6,7 @@ use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 #[derive(Debug)]
 pub(super) struct Slot {
@@ -16,6 +16,9 @@ pub(super) struct Slot {
     pub(super) ports: Mutex<BTreeMap<String, u16>>,
     pub(super) desired: watch::Sender<Desired>,
     pub(super) view: watch::Sender<View>,
+    /// Whether a cluster has just submitted it, and can place it elsewhere if this machine cannot record it.
+    pub(super) may_be_refused: bool,
+    pub(super) removals: mpsc::WeakUnboundedSender<Arc<Slot>>,
 }
 
 /// What the worker is told.
@@ -40,6 +43,8 @@ pub(super) struct View {
     /// See [`Entry::is_settled`].
     pub(super) is_settled: bool,
     pub(super) is_recorded: bool,
+    /// Its worker has ended, because no task is left and none will be started.
+    pub(super) is_finished: bool,
     pub(super) is_removed: bool,
 }
 
@@ -98,9 +103,15 @@ impl Slot {
         self.desired.send_if_modified(|desired| !std::mem::replace(&mut desired.is_stopping, true));
     }
 
-    pub(super) fn remove(&self) {
+    pub(super) fn remove(self: &Arc<Self>) {
         self.stop();
-        self.desired.send_if_modified(|desired| !std::mem::replace(&mut desired.is_removing, true));
+        let is_new = self
+            .desired
+            .send_if_modified(|desired| !std::mem::replace(&mut desired.is_removing, true));
+        if is_new && let Some(removals) = self.removals.upgrade() {
+            // This fails only if the supervisor is gone.
+            let _ = removals.send(Arc::clone(self));
+        }
     }
 
     pub(super) fn hint(&self) {

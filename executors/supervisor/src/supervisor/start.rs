@@ -8,9 +8,9 @@ use super::node::Node;
 use super::slot::{Desired, Slot};
 use crate::journal::Launch;
 use crate::logs::on_disk;
-use crate::program::add_variables;
+use crate::program::Assigned;
+use quorate_executor::unstable::{MIN_DEADLINE, start_postponing};
 use quorate_executor::{Error, Pull, SharedExecutor, Started, TaskConfig, TaskId};
-use quorate_seams::Monotonic;
 use std::future::pending;
 use std::sync::Arc;
 
@@ -27,8 +27,13 @@ pub(super) async fn prepare(
         desired.wait_for(|it| it.program.is_some()).await.ok().and_then(|it| it.program.clone());
     let Some(program) = program else { return pending().await };
     let ports = slot.ports.lock().clone();
-    let mut task = program.to_task(id.clone(), node.directory.pod_dir(&id.pod), node.host, &ports);
-    add_variables(&mut task, record.extras.env.clone());
+    let assigned = Assigned {
+        host: node.host,
+        ports: &ports,
+        extras: &record.extras,
+        can: executor.capabilities(),
+    };
+    let mut task = program.to_task(id.clone(), node.directory.pod_dir(&id.pod), &assigned);
     task.pod_name.clone_from(&record.name);
     task.log_path = node.directory.log_path(&id.pod, id.attempt);
 
@@ -51,18 +56,29 @@ pub(super) fn may_run(node: &Node, slot: &Slot, desired: &Desired) -> bool {
 /// Creates and starts the task. `once` is set if the run must not be repeated after a power failure.
 pub(super) async fn launch(
     node: &Node,
+    slot: &Slot,
     executor: &SharedExecutor,
     task: &TaskConfig,
     once: Option<Launch>,
-    deadline: impl FnOnce() -> Option<Monotonic>,
 ) -> Result<Started, Error> {
     executor.create_task(task).await?;
     if let Some(launch) = once {
         let written = node.journal.write_launch(&launch).await;
         written.map_err(|error| Error::io("writing the journal", error))?;
     }
-    match deadline() {
-        Some(deadline) => executor.start_until(&task.id, deadline.0).await,
-        None => executor.start(&task.id).await,
+    let has_deadline = slot.record.extras.has_deadline;
+    let timeout = slot.record.program.job().timeout;
+    if !has_deadline && (timeout.is_none() || !executor.capabilities().deadlines) {
+        return executor.start(&task.id).await;
+    }
+    // The worker enforces the timeout. This deadline ends the program if the worker is gone.
+    let deadline = || {
+        let granted = has_deadline.then(|| slot.desired.borrow().deadline.unwrap_or_default());
+        let expiry = timeout.map(|limit| node.clock.boot_time() + limit.max(MIN_DEADLINE));
+        node.on_clock_of(executor, granted.into_iter().chain(expiry).min().unwrap_or_default())
+    };
+    match start_postponing(&**executor, &task.id, &*node.clock, deadline).await {
+        Err(Error::Unsupported { .. }) if !has_deadline => executor.start(&task.id).await,
+        started => started,
     }
 }

@@ -4,9 +4,10 @@
 //! only when no task of it is left, and the journal is synced. After an error, the same step is repeated.
 
 use super::node::Node;
+use super::published::Published;
 use super::report::{Facts, STOPPED};
 use super::slot::{Desired, Slot, View};
-use super::start;
+use super::{removal, start};
 use crate::container_statuses::ContainerStatuses;
 use crate::journal::{Entry, Launch};
 use crate::logs::on_disk;
@@ -21,8 +22,9 @@ use crate::support::BoxError;
 use crate::{ProgramState, RestartPolicy, message};
 use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture};
-use quorate_executor::{Error, Observed, SharedExecutor, TaskConfig, TaskId, Uid};
+use quorate_executor::{Error, Observed, SharedExecutor, TaskConfig, TaskId};
 use quorate_seams::{Monotonic, timeout};
+use std::fmt::Display;
 use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
@@ -38,38 +40,64 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const WITHDRAWAL: Duration = Duration::from_millis(200);
 /// Number of probe results that can wait for the worker.
 const REPORTS: usize = 4;
+/// How long a shim may take to notice that its directory is gone, and to end its tasks.
+const SHIM_EXIT_TIME: Duration = Duration::from_secs(10);
+/// How long a task may take to end after its deadline.
+const KILL_TIME: Duration = Duration::from_secs(1);
+/// The length of a deadline that its record does not state.
+const USUAL_DEADLINE: Duration = Duration::from_secs(120);
 const SIGKILL: i32 = 9;
 
-/// Runs until the program is removed. `entry` is what the journal has of it.
+/// Runs until the program has ended. `entry` is what the journal has of it.
 pub(super) async fn run(node: Arc<Node>, slot: Arc<Slot>, entry: Option<Entry>) {
-    if !slot.view.borrow().is_recorded {
-        let own = (Arc::clone(&node), Arc::clone(&slot));
-        persist(&node, &slot, || {
-            let (node, slot) = own.clone();
-            on_disk(move || node.directory.save(&slot.record))
-        })
-        .await;
-        publish(&node, &slot, |view| {
-            view.is_recorded = true;
-            view.status.message = None;
-        });
+    let mut refusal = record(&node, &slot).await.err();
+    if refusal.is_none() {
+        let (executor, found) = await_executor(&node, &slot).await;
+        refusal =
+            Worker::new(Arc::clone(&node), Arc::clone(&slot), executor, entry, found).run().await;
     }
-    let (executor, found) = await_executor(&node, &slot).await;
-    Worker::new(Arc::clone(&node), Arc::clone(&slot), executor, entry, found).run().await;
-    persist(&node, &slot, || erase(&node, &slot.record.uid)).await;
-    node.slots.lock().remove(&slot);
-    publish(&node, &slot, |view| view.is_removed = true);
+    if let Some(reason) = refusal {
+        tracing::warn!(program = slot.record.name, reason, "this machine refuses a program");
+        // If the record stays, the next supervisor adopts the program, and its cluster stops it again.
+        let _ = removal::erase(&node, &slot.record.uid).await;
+        let mut slots = node.slots.lock();
+        slots.remove(&slot);
+        slots.refusals.insert(slot.record.name.clone(), reason);
+        drop(slots);
+        return publish(&node, &slot, |view| view.is_removed = true);
+    }
+    slot.view.send_modify(|view| view.is_finished = true);
 }
 
-/// Removes all files of a program that has no tasks. The journal goes last: without it, the program would run again.
-pub(super) async fn erase(node: &Arc<Node>, uid: &Uid) -> io::Result<()> {
-    let own = (Arc::clone(node), uid.clone());
-    on_disk(move || own.0.directory.remove(&own.1)).await?;
-    node.journal.remove(uid).await
+/// Writes the record of a new program. The error is the reason to refuse the program.
+async fn record(node: &Arc<Node>, slot: &Arc<Slot>) -> Result<(), String> {
+    if slot.view.borrow().is_recorded {
+        return Ok(());
+    }
+    let save = || {
+        let own = (Arc::clone(node), Arc::clone(slot));
+        on_disk(move || own.0.directory.save(&own.1.record))
+    };
+    if slot.may_be_refused {
+        save().await.map_err(|error| note_disk_error(node, &error))?;
+    } else {
+        persist(node, slot, save).await;
+    }
+    publish(node, slot, |view| {
+        view.is_recorded = true;
+        view.status.message = None;
+    });
+    Ok(())
+}
+
+/// Makes the supervisor refuse programs until its disk works again. Returns the reason.
+fn note_disk_error(node: &Node, error: &dyn Display) -> String {
+    *node.disk_error.lock() = Some(error.to_string());
+    node.disk_problem().unwrap_or_default()
 }
 
 /// Repeats a step until it succeeds, and shows its error meanwhile.
-async fn persist<F: Future<Output = io::Result<()>>>(
+pub(super) async fn persist<F: Future<Output = io::Result<()>>>(
     node: &Node,
     slot: &Slot,
     step: impl Fn() -> F,
@@ -113,7 +141,7 @@ async fn await_executor(node: &Node, slot: &Slot) -> (SharedExecutor, Vec<TaskId
     (backend.executor.clone(), own)
 }
 
-fn publish(node: &Node, slot: &Slot, change: impl FnOnce(&mut View)) {
+pub(super) fn publish(node: &Node, slot: &Slot, change: impl FnOnce(&mut View)) {
     let has_changed = slot.view.send_if_modified(|view| {
         let before = view.clone();
         change(view);
@@ -142,6 +170,10 @@ struct Worker {
     expires: Option<(TaskId, Monotonic)>,
     /// The latest deadline that the executor has accepted.
     extended: Option<Monotonic>,
+    /// Until when a task may still run that its executor no longer knows.
+    doubted_until: Option<Monotonic>,
+    /// Why this machine gives up a program that has never been started.
+    refusal: Option<String>,
     retry: RetryBackoff,
     /// Why the last step has failed.
     obstacle: Option<String>,
@@ -182,6 +214,8 @@ impl Worker {
             preparation: None,
             expires: None,
             extended: None,
+            doubted_until: None,
+            refusal: None,
             retry: RetryBackoff::default(),
             obstacle: None,
             remark: None,
@@ -192,14 +226,17 @@ impl Worker {
         }
     }
 
-    /// Returns when the program has ended, and is to be removed.
-    async fn run(mut self) {
+    /// Returns when the program has ended, or with the reason to refuse it.
+    async fn run(mut self) -> Option<String> {
         loop {
             self.take_orders();
             self.observe().await;
             self.end_if_due().await;
             self.extend_deadline().await;
             let (actions, wake) = self.decide_and_journal().await;
+            if self.refusal.is_some() && !self.statuses.may_run() && self.clear().await {
+                return self.refusal;
+            }
             if self.act(actions).await {
                 continue;
             }
@@ -207,12 +244,33 @@ impl Worker {
                 self.retry.succeeded();
                 self.obstacle = None;
             }
-            self.report();
-            if self.history.freed && self.desired.is_removing {
-                return;
+            if self.history.freed {
+                let ports = std::mem::take(&mut *self.slot.ports.lock());
+                self.node.slots.lock().release_ports(ports.values());
+                self.report();
+                return None;
             }
+            self.report();
             self.wait(wake).await;
         }
+    }
+
+    /// Whether the program has never been started, and its cluster can place it elsewhere.
+    fn may_be_refused(&self) -> bool {
+        self.slot.may_be_refused
+            && !self.desired.is_stopping
+            && !self.statuses.has_started(TASK)
+            && !self.history.record.containers.get(TASK).is_some_and(ContainerRecord::has_run)
+    }
+
+    /// Removes what the executor has of a program that is refused. That fails if a task runs after all.
+    async fn clear(&mut self) -> bool {
+        let is_cleared =
+            self.may_be_refused() && self.executor.remove_pod(&self.slot.record.uid).await.is_ok();
+        if !is_cleared {
+            self.refusal = None;
+        }
+        is_cleared
     }
 
     fn take_orders(&mut self) {
@@ -225,6 +283,9 @@ impl Worker {
 
     async fn observe(&mut self) {
         self.statuses.check_age(self.node.clock.now());
+        if self.doubted_until.is_some_and(|until| until <= self.node.clock.now()) {
+            self.statuses.mark_outdated();
+        }
         let desired = &self.desired;
         let redact = |_: &str, text: &str| redact(desired, text);
         if self.statuses.relist(Ok(&self.executor), &self.history.record, &redact).await
@@ -232,10 +293,18 @@ impl Worker {
         {
             self.retry.failed(self.node.clock.now());
         }
+        self.doubt_absence();
         let statuses = &self.statuses;
         self.probes.retain(|task| statuses.is_running(task) || statuses.is_unreachable(task));
         let Some(task) = self.history.record.task(TASK) else { return };
         let Some(Observed::Running(started)) = statuses.tasks().get(&task) else { return };
+        let program = &self.slot.record.program;
+        if let Some(pid) = started.pid
+            && program.has_tcp_check()
+            && program.is_behind_proxy(self.executor.capabilities())
+        {
+            self.probes.set_gate(Arc::new(Published(pid)));
+        }
         self.probes.watch(&task, &self.plan.main[0].probes, self.node.host, Health::default());
         if let Some(limit) = self.slot.record.program.job().timeout
             && self.expires.as_ref().is_none_or(|(known, _)| *known != task)
@@ -244,6 +313,34 @@ impl Worker {
             let ran_ms = self.node.clock.wall().as_millis().saturating_sub(started.started_ms);
             let ran = Duration::from_millis(u64::try_from(ran_ms).unwrap_or_default());
             self.expires = Some((task, self.node.clock.boot_time() + limit.saturating_sub(ran)));
+        }
+    }
+
+    /// An executor that has lost its records calls a task absent that may still run. Unless the machine has restarted,
+    /// the task counts as unreachable until its deadline has certainly passed, or its shim has noticed the loss.
+    fn doubt_absence(&mut self) {
+        let record = &self.history.record;
+        let Some(task) = record.task(TASK) else { return };
+        let has_vanished = self.statuses.tasks().get(&task) == Some(&Observed::Absent)
+            && record
+                .containers
+                .get(TASK)
+                .is_some_and(|run| run.started.is_some() && run.ended.is_none())
+            && !self.history.notes.is_from_before_reboot(TASK)
+            && self.executor.capabilities().survives_agent;
+        if !has_vanished {
+            return;
+        }
+        let now = self.node.clock.now();
+        let extras = &self.slot.record.extras;
+        let wait = match extras.has_deadline {
+            true => extras.deadline_length.unwrap_or(USUAL_DEADLINE) + KILL_TIME,
+            false => SHIM_EXIT_TIME,
+        };
+        if now < *self.doubted_until.get_or_insert(now + wait) {
+            let reason =
+                format!("its executor has lost its record, so it may run on for up to {wait:?}");
+            self.statuses.doubt(task, reason);
         }
     }
 
@@ -298,7 +395,14 @@ impl Worker {
         let Some(granted) = self.desired.deadline else { return };
         let deadline = self.expiry().map_or(granted, |expiry| expiry.min(granted));
         if self.extended < Some(deadline) {
-            match self.executor.extend_deadline(&self.slot.record.uid, deadline.0).await {
+            match self
+                .executor
+                .extend_deadline(
+                    &self.slot.record.uid,
+                    self.node.on_clock_of(&self.executor, deadline),
+                )
+                .await
+            {
                 Ok(()) => self.extended = Some(deadline),
                 Err(error) => self.fail(&format!("cannot extend its deadline: {error}")),
             }
@@ -333,6 +437,9 @@ impl Worker {
             match self.node.journal.write(&entry).await {
                 Ok(()) => self.journalled = Some(entry),
                 Err(error) => {
+                    if self.may_be_refused() {
+                        self.refusal = Some(note_disk_error(&self.node, &error));
+                    }
                     self.fail(&format!("cannot write the journal: {error}"));
                     if entry.record.eviction.is_none() {
                         return (Vec::new(), None);
@@ -422,21 +529,13 @@ impl Worker {
     async fn launch(&mut self, id: TaskId, prepared: Result<TaskConfig, Error>) {
         let once = (self.plan.restart == RestartPolicy::Never)
             .then(|| Launch { task: id.clone(), entry: self.entry() });
-        let limit = self.slot.record.program.job().timeout;
-        let mut expiry = None;
-        let deadline = || {
-            expiry = limit.map(|limit| self.node.clock.boot_time() + limit);
-            let has_deadline = self.slot.record.extras.has_deadline;
-            let granted =
-                has_deadline.then(|| self.slot.desired.borrow().deadline.unwrap_or_default());
-            let enforced = if self.executor.capabilities().deadlines { expiry } else { None };
-            granted.into_iter().chain(enforced).min()
-        };
         let started = match prepared {
-            Ok(task) => start::launch(&self.node, &self.executor, &task, once, deadline).await,
+            Ok(task) => start::launch(&self.node, &self.slot, &self.executor, &task, once).await,
             Err(error) => Err(error),
         };
-        self.expires = expiry.map(|at| (id.clone(), at));
+        let timeout = self.slot.record.program.job().timeout;
+        self.expires = timeout.map(|limit| (id.clone(), self.node.clock.boot_time() + limit));
+        self.doubted_until = None;
         self.extended = None;
         self.remark = None;
         let error = match started {
@@ -446,6 +545,9 @@ impl Worker {
         self.statuses.start_failed(&id);
         let message = redact(&self.desired, &error.to_string());
         tracing::info!(program = self.slot.record.name, error = message, "cannot start a program");
+        if self.may_be_refused() && matches!(error, Error::Io { .. } | Error::Unreachable { .. }) {
+            self.refusal = self.trouble_of_machine().await;
+        }
         // The executor has an exit record after `Error::Start`.
         if self.plan.restart == RestartPolicy::Never
             && !error.is_transient()
@@ -457,6 +559,18 @@ impl Worker {
         }
         let failure = StartFailure { reason: "RunContainerError", message };
         self.history.note_start_failure(TASK, failure, &self.node.back_off, self.node.clock.now());
+    }
+
+    /// What keeps this machine from recording any program, if anything does.
+    async fn trouble_of_machine(&mut self) -> Option<String> {
+        let node = Arc::clone(&self.node);
+        if let Err(error) = on_disk(move || node.directory.try_writing()).await {
+            return Some(note_disk_error(&self.node, &error));
+        }
+        match self.executor.health().await {
+            quorate_executor::Health::Unhealthy(reason) => Some(reason),
+            quorate_executor::Health::Healthy => None,
+        }
     }
 
     fn report(&self) {
@@ -498,7 +612,8 @@ impl Worker {
         let expiry = self.expiry().map(|at| now + (at - clock.boot_time())).filter(|at| *at > now);
         let settled = (!self.slot.view.borrow().is_settled).then(|| self.began + SETTLE_TIMEOUT);
         let relist = (!self.history.freed).then(|| self.statuses.next_relist(now));
-        let due = [wake, expiry, settled, relist, self.gives_up_at(), self.retry.at()]
+        let doubted = self.doubted_until.filter(|until| *until > now);
+        let due = [wake, expiry, doubted, settled, relist, self.gives_up_at(), self.retry.at()]
             .into_iter()
             .flatten()
             .min();

@@ -53,8 +53,9 @@ impl Machine {
     }
 }
 
+/// It shares its files and its process IDs with the test.
 pub(crate) fn shell(script: &str) -> Job {
-    Job::new("/bin/sh").args(["-c", script]).env("PATH", "/usr/bin:/bin")
+    Job::new("/bin/sh").args(["-c", script]).env("PATH", "/usr/bin:/bin").unconfined()
 }
 
 pub(crate) async fn wait(

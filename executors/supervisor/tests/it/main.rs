@@ -4,5 +4,7 @@
 
 mod adoption;
 mod faults;
+mod log_positions;
 mod machine;
 mod programs;
+mod trouble;

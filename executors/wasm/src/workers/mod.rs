@@ -304,6 +304,10 @@ impl Executor for WasmWorkers {
         self.await_guest(task, started).await
     }
 
+    fn boot_time(&self) -> Duration {
+        self.processes.boot_time()
+    }
+
     async fn extend_deadline(&self, pod: &Uid, deadline: Duration) -> Result<(), Error> {
         self.processes.extend_deadline(pod, deadline).await
     }

@@ -5,7 +5,7 @@ pub(crate) mod lease;
 pub(crate) mod options;
 pub(crate) mod pod_manager;
 
-use crate::base::capacity::{Amounts, disk_bytes, machine_memory, taken_by_huge_pages};
+use crate::base::capacity::{Amounts, disk_bytes, taken_by_huge_pages};
 use crate::base::counters::Counters;
 use crate::base::huge_pages;
 use crate::base::pod_logs;
@@ -160,7 +160,9 @@ fn amounts(options: &AgentOptions) -> (Amounts, Amounts) {
         left.entry(name.clone()).or_insert(usable.minus(reserved).max(Quantity::ZERO));
         all.entry(name).or_insert(amount);
     }
-    if let Some((memory, machine)) = left.get_mut("memory").zip(machine_memory()) {
+    if let Some((memory, machine)) =
+        left.get_mut("memory").zip(quorate_executor::machine::total_memory())
+    {
         let machine = Quantity::from_units(machine);
         let taken = taken_by_huge_pages(pages, all["memory"], machine);
         *memory = memory.minus(taken).max(Quantity::ZERO);

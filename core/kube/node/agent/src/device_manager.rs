@@ -4,13 +4,13 @@
 //! devices. A plugin that hangs holds up only the pods that need new devices of it.
 
 mod assignments;
-mod cdi;
 
 use crate::context::NodeContext;
 use crate::context::lease::NodeLease;
 use crate::context::pod_manager::PodManager;
 use crate::devices::{Allocation, DevicePlugin, Result};
 use assignments::Assignment;
+use quorate_executor::cdi::Edits;
 use quorate_executor::{Capabilities, Mount, TaskConfig, TaskId, record};
 use quorate_kinds::k8s_openapi::api::core::v1::{Container, PodSpec};
 use quorate_metrics::guard::Call;
@@ -238,9 +238,13 @@ impl DeviceManager {
         task: &mut TaskConfig,
     ) -> Result<()> {
         let dirs = self.cdi_dirs.clone();
-        let cdi::Resolved { allocation, hooks, groups } =
-            spawn_blocking(move || cdi::resolve(&dirs, allocation)).await.ok_or(PANICKED)??;
-        let Allocation { envs, mut mounts, devices, .. } = allocation;
+        let Allocation { mut envs, mut mounts, mut devices, cdi_devices, .. } = allocation;
+        let found = spawn_blocking(move || Edits::find(&dirs, &cdi_devices)).await;
+        let Edits { env, mounts: of_cdi, devices: nodes, hooks, groups } =
+            found.ok_or(PANICKED)??;
+        envs.extend(env);
+        mounts.extend(of_cdi);
+        devices.extend(nodes);
         task.env.retain(|(name, _)| !envs.contains_key(name));
         task.env.extend(envs);
         task.security.groups.extend(groups);

@@ -26,6 +26,7 @@ impl Node {
             supervisor: supervisor.id().to_owned(),
             incarnation: supervisor.incarnation().to_owned(),
             executors: Vec::new(),
+            problems: Vec::new(),
         };
         Self { resources: Resources::adopt(instance, &supervisor.entries()), supervisor, identity }
     }

@@ -4,12 +4,14 @@ use crate::workloads::Workloads;
 use crate::workloads::machine::Command;
 use crate::workloads::rows::Registration;
 use futures::future::join;
-use quorate_supervisor::Supervisor;
+use quorate_supervisor::unstable::NodeHealth;
+use quorate_supervisor::{Supervisor, message};
 use std::future::pending;
 use std::time::Duration;
 
 /// How often the executors are asked whether they are healthy.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(5);
+const MAX_PROBLEM_BYTES: usize = 1024;
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) async fn maintain(
@@ -24,8 +26,12 @@ async fn register(workloads: &Workloads, supervisor: &Supervisor, identity: &Reg
     let clock = workloads.instance.clock();
     let instance = workloads.instance.name();
     loop {
-        let registration =
-            Registration { executors: supervisor.executors().await, ..identity.clone() };
+        let NodeHealth { executors, mut problems } = supervisor.health().await;
+        problems.iter_mut().for_each(|text| message::truncate(text, MAX_PROBLEM_BYTES));
+        if !problems.is_empty() && workloads.allows_release_0_5().await.unwrap_or(true) {
+            problems.clear();
+        }
+        let registration = Registration { executors, problems, ..identity.clone() };
         let stored =
             workloads.last_known().nodes.get(instance).map(|node| node.registration.clone());
         let previous = stored.as_ref().map(|stored| stored.process);

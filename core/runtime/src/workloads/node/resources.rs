@@ -27,8 +27,7 @@ impl Resources {
     pub(super) fn reserve(&mut self, name: &str, extras: &mut Extras) -> Result<(), String> {
         let reservation =
             self.inventory.admit(&extras.needs).map_err(|shortage| shortage.to_string())?;
-        extras.devices.clone_from(reservation.devices());
-        extras.env.extend(reservation.variables());
+        extras.devices = reservation.devices_of_all_resources();
         self.reservations.insert(name.to_owned(), reservation);
         Ok(())
     }

@@ -133,6 +133,9 @@ impl NodeSync<'_> {
         if has_ended || !self.supervisor.has_adopted(&workload.program) {
             return None;
         }
+        if let Some(reason) = self.supervisor.take_refusal(name) {
+            return Some(Report::Refused(reason));
+        }
         if let Some(reason) = allocation.refusal().or(self.refusals.get(&id).map(String::as_str)) {
             let holds = self
                 .supervisor
@@ -170,6 +173,7 @@ impl NodeSync<'_> {
         ];
         let mut extras = Extras {
             has_deadline: allocation.exclusive.is_some(),
+            deadline_length: allocation.exclusive.as_ref().map(|it| it.deadline),
             env: env.map(|(name, value)| (name.to_owned(), value)).into(),
             needs: workload.needs.clone(),
             ..Extras::default()

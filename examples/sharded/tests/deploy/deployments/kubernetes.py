@@ -145,6 +145,8 @@ def started(network: Network) -> Iterator[Kubernetes]:
     cluster.start()
     kubernetes = Kubernetes(cluster)
     try:
+        level = "pod-security.kubernetes.io/enforce=restricted"
+        kubernetes.kubectl("label", "namespace", "default", level)
         kubernetes.create_secret("sharded", QUORATE_SECRET=secrets.token_hex(32))
         yield kubernetes
     finally:

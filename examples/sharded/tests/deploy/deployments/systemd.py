@@ -3,6 +3,7 @@
 import re
 import secrets
 import shlex
+import socket
 
 from deployments import FILES, sharded
 from harness.machine import Machine
@@ -18,7 +19,7 @@ def words(setting: str) -> list[str]:
 
 
 class Service:
-    """Starts `ExecStart` and `ExecStartPost`, with the variables that systemd would set."""
+    """Starts `ExecStart`, with the variables that systemd would set."""
 
     def __init__(self, machine: Machine, shared: dict[str, str]) -> None:
         self.machine = machine
@@ -27,17 +28,19 @@ class Service:
             name, value = word.replace("%S", "/var/tmp").replace("%H", machine.name).split("=")
             environment[name] = value
         environment |= shared
+        self.manager = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+        self.manager.settimeout(LIMIT)
+        environment["NOTIFY_SOCKET"] = str(machine.dir / "notify")
+        self.manager.bind(environment["NOTIFY_SOCKET"])
         with (machine.dir / "log").open("a") as log:
             self.main = machine.spawn(words("ExecStart"), log, environment)
-            environment["MAINPID"] = str(eventually(self._main_pid))
-            self.hook = machine.spawn(words("ExecStartPost"), log, environment)
 
-    def _main_pid(self) -> int:
-        """As the machine's own processes see it."""
-        processes = self.machine.processes().items()
-        found = [pid for pid, process in processes if process.command == words("ExecStart")]
-        check(found, f"the service to run on {self.machine.name}")
-        return found[0]
+    def says(self, start: str) -> list[str]:
+        """Waits for a line to systemd. Returns all lines up to that one."""
+        lines: list[str] = []
+        while not any(line.startswith(start) for line in lines):
+            lines += self.manager.recv(4096).decode().splitlines()
+        return lines
 
 
 def run(network: Network) -> None:
@@ -51,16 +54,15 @@ def run(network: Network) -> None:
 
     seeds = ",".join(f"{machine.address}:7400" for machine in machines)
     shared = {"QUORATE_SEEDS": seeds, "QUORATE_SECRET": secrets.token_hex(32)}
-    alone = Service(machines[0], shared)
-    alone.main.kill()
-    alone.main.wait(LIMIT)
-    check(alone.hook.wait(LIMIT) != 0, "the start to fail if the instance dies before it is ready")
-
     services = [Service(machine, shared) for machine in machines]
+    for service in services:
+        check("READY=1" not in service.says("STATUS="), "a seed to wait until the cluster is founded")
     variables = [f"{name}={value}" for name, value in shared.items()]
     found = ("env", *variables, "/usr/local/bin/sharded", "found", f"{machines[0].address}:7400")
     eventually(lambda: check(machines[0].run(*found).ok, "the seeds to found the cluster"))
-    equal([service.hook.wait(LIMIT) for service in services], [0, 0, 0])
+    for service in services:
+        service.says("READY=1")
     for service in services:
         service.main.terminate()
+        service.says("STOPPING=1")
     equal([service.main.wait(LIMIT) for service in services], [0, 0, 0])

@@ -145,7 +145,7 @@ impl Bundle {
             false => Descriptor::open(&mount.host_path)?,
         };
         let tree = clone(source, "", mount.read_only)?;
-        if memory::roots().iter().any(|root| mount.host_path.starts_with(root)) {
+        if memory::contains(&mount.host_path) {
             sys::allow_execution(&tree)?;
         }
         if let Some(users) = &self.users {

@@ -2,11 +2,8 @@
 //! machine is shutting down, and readiness.
 
 use crate::StopMode;
+use quorate_seams::unstable::notify_service_manager;
 use quorate_seams::{SystemClock, Task, spawn, spawn_blocking, timeout};
-use std::ffi::OsStr;
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -41,9 +38,7 @@ impl Signals {
         let (interrupt, terminate) =
             (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
         let signals = Self { interrupt, terminate, power: signal(SignalKind::from_raw(SIGPWR))? };
-        if let Some(socket) = std::env::var_os("NOTIFY_SOCKET").filter(|name| !name.is_empty())
-            && let Err(error) = notify(&socket, "READY=1")
-        {
+        if let Err(error) = notify_service_manager("READY=1") {
             tracing::warn!(%error, "cannot tell systemd that the service is ready");
         }
         Ok(signals)
@@ -107,13 +102,4 @@ fn ends_its_container() -> bool {
     let init = || fs::read_to_string("/proc/1/comm").unwrap_or_default();
     std::process::id() == 1
         || (std::os::unix::process::parent_id() == 1 && CONTAINER_INITS.contains(&init().trim()))
-}
-
-/// Sends a state as sd_notify(3) does.
-fn notify(socket: &OsStr, state: &str) -> io::Result<()> {
-    let address = match socket.as_bytes().strip_prefix(b"@") {
-        Some(name) => SocketAddr::from_abstract_name(name)?,
-        None => SocketAddr::from_pathname(socket)?,
-    };
-    UnixDatagram::unbound()?.send_to_addr(state.as_bytes(), &address).map(drop)
 }

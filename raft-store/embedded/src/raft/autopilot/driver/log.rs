@@ -6,6 +6,7 @@
 use super::Driver;
 use crate::raft::autopilot::founding::Obstacle;
 use quorate_member::unstable::{ADVISE_AFTER, WARN_AFTER};
+use quorate_seams::unstable::notify_service_manager;
 use quorate_store::Store;
 use std::fmt;
 use std::time::Duration;
@@ -58,6 +59,10 @@ impl Driver {
 
     /// Logs why the instance waits, with the failures of its latest search.
     fn log_wait(&mut self, reason: &str, last_resort: Option<&str>, is_ordinary: bool) {
+        if self.context.status.borrow().joined.is_none() {
+            // The log has the same.
+            let _ = notify_service_manager(&format!("STATUS=Waiting: {reason}").replace('\n', " "));
+        }
         if !self.is_line_due() {
             return;
         }

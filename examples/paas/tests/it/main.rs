@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
-use platform::{Addresses, BoxError, Platform, Signal, ask_replicas, retry};
+mod systemd;
+
+use platform::{Addresses, BoxError, Platform, Signal, ask_replicas, request, retry};
 use quorate_test_support::process::processes;
 use quorate_test_support::{Need, netns, on_path, require, until};
 use serde_json::{Value, json};
@@ -88,7 +90,7 @@ async fn apps_of_every_runtime_are_updated_and_outlive_restarts_and_upgrades()
     let component = platform.dir().join("service.wasm");
     fs::write(
         &component,
-        wat::parse_str(include_str!("../../../executors/wasm/tests/it/service.wat"))?,
+        wat::parse_str(include_str!("../../../../executors/wasm/tests/it/service.wat"))?,
     )?;
     platform.runtimes = vec!["process", "docker", "wasm"];
     start_all(&mut platform).await?;
@@ -165,7 +167,9 @@ async fn runs(
 }
 
 fn sole(lock: &Path) -> Value {
-    json!({"image": HELLO, "env": {"GREETING": "db", "LOCK": lock}, "at_most_once": DEADLINE})
+    let volume = lock.parent().unwrap();
+    fs::create_dir_all(volume).unwrap();
+    json!({"image": HELLO, "env": {"GREETING": "db", "LOCK": lock}, "volumes": [volume], "at_most_once": DEADLINE})
 }
 
 /// Returns the instance on which an app is ready, and makes another one the contact.
@@ -187,7 +191,7 @@ async fn moved_from(platform: &Platform, name: &str, instance: usize) -> Result<
 async fn a_process_that_forbids_it_never_runs_twice_when_its_instance_is_killed_or_paused()
 -> Result<(), BoxError> {
     let (_leftovers, mut platform) = platform(PROGRAM.as_ref(), Addresses::on_loopback(5)?)?;
-    let lock = platform.dir().join("lock");
+    let lock = platform.dir().join("volume/lock");
     start_all(&mut platform).await?;
     platform.deploy("db", &sole(&lock)).await?;
 
@@ -223,13 +227,11 @@ async fn a_container_that_forbids_it_never_runs_twice_when_its_instance_is_kille
     let (mut leftovers, mut platform) = platform(PROGRAM.as_ref(), Addresses::on_loopback(5)?)?;
     let Some(image) = leftovers.import_image() else { return Ok(()) };
     let volume = platform.dir().join("volume");
-    fs::create_dir(&volume)?;
     platform.runtimes = vec!["docker"];
     start_all(&mut platform).await?;
     let mut app = sole(&volume.join("lock"));
     app["image"] = json!(image);
     app["runtime"] = json!("docker");
-    app["volumes"] = json!([volume]);
     platform.deploy("db", &app).await?;
 
     let killed = home(&mut platform, "db").await?;
@@ -261,7 +263,7 @@ async fn a_partition_stops_only_the_app_that_must_not_run_twice() -> Result<(), 
         })?;
     }
     all_serving(&platform).await?;
-    let lock = platform.dir().join("lock");
+    let lock = platform.dir().join("volume/lock");
     platform.deploy("db", &sole(&lock)).await?;
     let isolated = home(&mut platform, "db").await?;
     platform
@@ -289,7 +291,35 @@ fn forward(instance: usize, is_on: bool) -> std::io::Result<()> {
     )
 }
 
+#[tokio::test]
+async fn no_route_answers_without_the_token() -> Result<(), BoxError> {
+    let (_leftovers, mut platform) = platform(PROGRAM.as_ref(), Addresses::on_loopback(3)?)?;
+    let without = Command::new(PROGRAM)
+        .arg("127.0.0.1:0")
+        .arg(platform.dir())
+        .env_remove("PAAS_TOKEN")
+        .output()?;
+    assert!(String::from_utf8(without.stderr)?.contains("set PAAS_TOKEN"));
+    (0..3).try_for_each(|instance| platform.start(instance))?;
+    platform.serving(0).await?;
+    let app = json!({"image": HELLO}).to_string();
+    for (method, path) in [
+        ("PUT", "apps/a"),
+        ("GET", "apps/a"),
+        ("DELETE", "apps/a"),
+        ("GET", "apps/a/logs"),
+        ("GET", "a"),
+    ] {
+        for token in ["", "wrong"] {
+            let url = format!("http://{}/{path}", platform.addresses[0].http);
+            let error = request(method, &url, token, &app).await.unwrap_err();
+            assert!(error.to_string().starts_with("status 401"), "{method} {path}: {error}");
+        }
+    }
+    Ok(())
+}
+
 #[test]
-fn the_program_has_at_most_150_lines() {
-    assert!(include_str!("../main.rs").lines().count() <= 150);
+fn the_program_has_at_most_160_lines() {
+    assert!(include_str!("../../main.rs").lines().count() <= 160);
 }
