@@ -7,6 +7,8 @@ mod manual {
     mod readme {}
     #[doc = include_str!("../../docs/workloads/jobs.md")]
     mod jobs {}
+    #[doc = include_str!("../../docs/workloads/confinement.md")]
+    mod confinement {}
     #[doc = include_str!("../../docs/extending/coordination.md")]
     mod coordination {}
     #[doc = include_str!("../../docs/extending/testing-a-controller.md")]

@@ -83,7 +83,11 @@ impl Channels {
 impl FenceSource for Channels {
     fn fence_in(&self, cluster: ClusterId) -> Option<Fence> {
         let state = self.state.lock();
-        state.grant.as_ref().filter(|_| state.is_prepared || self.is_primary)?.fence_in(cluster)
+        if state.is_prepared || self.is_primary {
+            state.grant.as_ref()?.fence_in(cluster)
+        } else {
+            None
+        }
     }
 }
 

@@ -111,7 +111,7 @@ impl quorate_store::wrapper::StoreWrapper for ApplicationStore {
         if writes_reserved_key(&txn) {
             return Err(Error::ReservedKey);
         }
-        let fence = TaskFence::current(self.cluster).filter(|_| !txn.is_read_only());
+        let fence = if txn.is_read_only() { None } else { TaskFence::current(self.cluster) };
         if fence.is_none() && !self.compares_encrypted_value(&txn) {
             return self.send(txn).await;
         }

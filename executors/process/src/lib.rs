@@ -27,6 +27,9 @@
 //! terminals and temporary files, so that other pods of the same user cannot reach it. That requires
 //! root. The rest of the machine's files is shared with whatever rights the user has.
 //!
+//! A [confined](quorate_executor::TaskConfig::confined) task, as jobs and workloads are by default, has a root directory with
+//! only the machine's programs and its mounts. Its reaper is the first process of its PID namespace. That requires root or user namespaces.
+//!
 //! A part uses only those above it in this table:
 //!
 //! | part | job |

@@ -133,7 +133,7 @@ impl Registered {
         if let Some(id) = command.id {
             return self.apply_request(source, active, command, id);
         }
-        let sequence = command.sequence.filter(|_| !bug("ignore-sessions"));
+        let sequence = if bug("ignore-sessions") { None } else { command.sequence };
         let Some(sequence) = sequence else { return self.apply_new(source, active, command) };
         let records = Records::read(source, &self.keys, sequence);
         if let Some(outcome) = records.outcome() {

@@ -155,7 +155,7 @@ impl<M: StateMachine> Client<M> {
     pub(crate) fn fences(&self) -> Cow<'_, [Fence]> {
         let mut fences = Cow::from(&self.fences);
         if let Some(carried) =
-            self.cluster.filter(|_| !self.ignores_task_fence).and_then(TaskFence::current)
+            if self.ignores_task_fence { None } else { self.cluster.and_then(TaskFence::current) }
             && !fences.contains(&carried)
             && !quorate_seams::bug("forget-task-fence")
         {

@@ -143,7 +143,9 @@ impl<M: StateMachine> Client<M> {
     }
 
     async fn await_activation(&self, needed: u32) -> Result<(), Error> {
-        let (machine, store, clock) = (M::NAME, &**self.store(), &**self.clock());
+        let machine = M::NAME;
+        let store = &**self.store();
+        let clock = &**self.clock();
         // Active versions never fall, so a stale read is safe, and needs no round trip.
         let stale = store.range(RangeRequest::prefix(ACTIVE).serializable()).await?;
         let mut versions = Versions { revision: stale.revision, kvs: stale.kvs };

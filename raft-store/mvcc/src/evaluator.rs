@@ -5,6 +5,7 @@
 //! returned. For batches without writes, which need no entry, see [`read_only`]. Other machines
 //! take the way of [`raw`].
 
+mod coalescing;
 mod raw;
 mod read_only;
 
@@ -16,6 +17,7 @@ use crate::version::EFFECTS;
 use crate::write_id::WriteId;
 use crate::{Evaluation, LeaderCommand, LeaderView, Machines, Mvcc, Outcome, Reply};
 use bytes::Bytes;
+use coalescing::Coalescing;
 use quorate_metrics::guard::Call;
 use quorate_seams::bug;
 use quorate_store::{Error as Refusal, Txn, TxnResponse};
@@ -89,6 +91,7 @@ impl Evaluator {
         let mut batch = EvaluatedBatch { base, id: self.last, ..EvaluatedBatch::default() };
         let mut effects = EffectsMessage { base, id: self.last, ..EffectsMessage::default() };
         let mut gaps = Gaps::default();
+        let mut coalescing = Coalescing::default();
         let mut bytes = 0;
         while bytes < BATCH_BYTES
             && let Some(command) = commands.next()
@@ -122,11 +125,17 @@ impl Evaluator {
             for (keys, is_creation) in [(reads, false), (creations, true)] {
                 for (key, Revision(revision)) in keys.into_inner() {
                     bytes += key.len();
-                    effects.reads.push(ReadMessage { command, key, revision, is_creation });
+                    let read = ReadMessage { command, key, revision, is_creation };
+                    coalescing.note_read(&read);
+                    effects.reads.push(read);
                 }
+            }
+            if let Ok(evaluation) = &evaluated {
+                coalescing.note_writes(evaluation, &effects);
             }
             batch.push(evaluated, &mut effects);
         }
+        coalescing.finish(&mut effects);
         if batch.writes.is_empty() {
             // Later batches must not rest on one that may never enter the log.
             batch.id = base;

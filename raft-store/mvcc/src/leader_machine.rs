@@ -37,6 +37,7 @@ pub struct Evaluation {
     pub(crate) writes: Vec<(Bytes, Option<Bytes>)>,
     pub(crate) answer: Bytes,
     pub(crate) needs_room: bool,
+    pub(crate) unversioned: Option<Bytes>,
 }
 
 impl Evaluation {
@@ -44,7 +45,15 @@ impl Evaluation {
     /// have the rules and limits of a transaction.
     #[must_use]
     pub fn new(answer: Bytes, writes: Vec<(Bytes, Option<Bytes>)>) -> Self {
-        Self { writes, answer, needs_room: true }
+        Self { writes, answer, needs_room: true, unversioned: None }
+    }
+
+    /// States that nobody needs the earlier values of the keys with this prefix. A put to one of them may then be left out
+    /// if a later command, which is applied in any case with this one, puts the key again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_unversioned(self, prefix: Bytes) -> Self {
+        Self { unversioned: Some(prefix), ..self }
     }
 
     /// States that the writes add next to nothing, so that a [full](LeaderView::is_full) store takes them.

@@ -71,7 +71,8 @@ pub fn missing_names(old: &[u8], new: &[u8]) -> BTreeSet<String> {
         return BTreeSet::new();
     }
     let Some((old, new)) = Value::parse(old).zip(Value::parse(new)) else { return BTreeSet::new() };
-    let (mut before, mut after) = (BTreeSet::new(), BTreeSet::new());
+    let mut before = BTreeSet::new();
+    let mut after = BTreeSet::new();
     old.visit_fields(&mut |name, value| before.extend((!value.is_nil()).then_some(name)));
     new.visit_fields(&mut |name, _| after.extend([name]));
     before.difference(&after).map(|name| tree::text(name).to_owned()).collect()
@@ -97,7 +98,8 @@ fn ignored(
     if old == known {
         return None;
     }
-    let (old, known) = (Value::parse(old)?, Value::parse(known)?);
+    let old = Value::parse(old)?;
+    let known = Value::parse(known)?;
     let mut candidates = Candidates::new();
     collect(&old, Some(&known), "", removed, &mut candidates);
     let tested = candidates.into_values().take(MAX_TESTS);

@@ -171,7 +171,7 @@ async fn concerned(store: &SharedStore, with: &Encryption) -> Result<Vec<KeyRang
     prefixes.dedup();
     let application =
         [KeyRange::Span("\0".into(), "/quorate/".into()), KeyRange::From("/quorate0".into())];
-    let application = application.into_iter().filter(|_| with.covers_application());
+    let application = with.covers_application().then_some(application).into_iter().flatten();
     Ok(application.chain(prefixes.into_iter().map(KeyRange::prefix)).collect())
 }
 

@@ -94,7 +94,8 @@ impl<'a> Variant<'a> {
     fn pattern(&self, prefix: &str) -> (TokenStream, Vec<Ident>) {
         let names: Vec<_> =
             (0..self.fields.len()).map(|at| format_ident!("{prefix}_{at}")).collect();
-        let (path, members) = (&self.path, self.fields.members());
+        let path = &self.path;
+        let members = self.fields.members();
         (quote!(#path { #(#members: ref #names),* }), names)
     }
 
@@ -137,7 +138,8 @@ fn describe_struct(
     fields: &Fields,
     codec: &Path,
 ) -> Result<TokenStream> {
-    let only_type = fields.iter().next().filter(|_| fields.len() == 1).map(|field| &field.ty);
+    let only_type =
+        if fields.len() == 1 { fields.iter().next().map(|field| &field.ty) } else { None };
     let spelt = |it: &Type| it.to_token_stream().to_string();
     if let Some(into) = names.into.as_ref().filter(|it| only_type.map(spelt) != Some(spelt(it))) {
         let message = format!("with `into`, keys would not sort by their fields: {WAY_OUT}");
@@ -182,7 +184,8 @@ fn describe_fields(fields: &Fields, rule: Option<&str>, codec: &Path) -> Result<
     for field in fields {
         let names = Names::read(&field.attrs)?;
         let name = field.ident.as_ref().map(|name| case::field(&name.unraw().to_string(), rule));
-        let (label, key) = (name.map(|name| names.label(name)).unwrap_or_default(), &field.ty);
+        let label = name.map(|name| names.label(name)).unwrap_or_default();
+        let key = &field.ty;
         code.extend(quote!(place.field(#label, <#key as #codec::Key>::describe);));
     }
     Ok(code)

@@ -77,10 +77,12 @@ impl Instance {
         F: Fn(Term) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = ()> + Send,
     {
-        let (store, cluster) = (self.unguarded_store(), self.cluster_key());
+        let store = self.unguarded_store();
+        let cluster = self.cluster_key();
         let work = Arc::new(work);
         quorate_coordination::while_leading(store.clone(), move |term| {
-            let (store, work) = (store.clone(), Arc::clone(&work));
+            let store = store.clone();
+            let work = Arc::clone(&work);
             async move {
                 let fence = TaskFence::new(Arc::new((cluster, claim_term(&store, term).await)));
                 fence.around(async move { work(term).await }).await;

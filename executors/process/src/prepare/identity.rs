@@ -3,21 +3,19 @@
 //! An ID is claimed by a link that is named after the ID and leads to the pod's uid. Each pod has a few IDs that it may
 //! claim, so finding and releasing its ID needs no list.
 
+use crate::protocol::private_root::DYNAMIC_IDS;
 use quorate_types::{Uid, fnv};
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
-use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
 const CLAIMS: &str = "/run/quorate-identities";
-/// Above the ranges of pods with users of their own, and below those that systemd reserves.
-const IDS: Range<u32> = 0x7FA0_0000..0x7FE0_0000;
 const CANDIDATES: u8 = 6;
 
 /// Whether an ID is one of these.
 pub(crate) fn is_dynamic(id: u32) -> bool {
-    IDS.contains(&id)
+    DYNAMIC_IDS.contains(&id)
 }
 
 /// The ID of a pod. A pod keeps the ID that owns its working directory, also after a restart of the machine.
@@ -64,7 +62,8 @@ fn belongs_to(pod: &Uid, id: u32) -> bool {
 fn candidates(pod: &Uid) -> impl Iterator<Item = u32> {
     (0..CANDIDATES).map(|number| {
         let hash = fnv::hash64([number].into_iter().chain(pod.as_str().bytes()));
-        IDS.start + u32::try_from(hash >> 32).unwrap_or_default() % (IDS.end - IDS.start)
+        DYNAMIC_IDS.start
+            + u32::try_from(hash >> 32).unwrap_or_default() % (DYNAMIC_IDS.end - DYNAMIC_IDS.start)
     })
 }
 

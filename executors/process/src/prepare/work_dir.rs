@@ -6,14 +6,12 @@
 //! The directory is empty at first unless it gets the files of an artifact, is shared by all runs of the task, and goes with the pod.
 
 use crate::protocol::launch::Launch;
+use crate::protocol::private_root::WORK_DIR;
 use quorate_executor::{Error, Mount, TaskConfig};
 use std::fs::DirBuilder;
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, lchown};
 use std::path::{Path, PathBuf};
-
-/// Where a task sees the directory if it cannot reach it at its own path, or has mounts within it.
-pub(crate) const MOUNT_POINT: &str = "/.quorate/work";
 
 /// Creates a task's own working directory and makes it start there, unless it has asked for another.
 pub(crate) fn provide(launch: &mut Launch, spec: &TaskConfig) -> Result<(), Error> {
@@ -38,26 +36,25 @@ pub(super) fn other_user(launch: &Launch) -> Option<u32> {
 
 /// Gives the directory to a task, and returns the path at which the task sees it.
 pub(super) fn expose(launch: &mut Launch, spec: &TaskConfig) -> Result<PathBuf, Error> {
-    if spec.mounts.iter().any(|mount| mount.task_path == Path::new(MOUNT_POINT)) {
-        let reason = format!("{MOUNT_POINT} is the working directory; mount the volume below it");
+    if spec.mounts.iter().any(|mount| mount.task_path == Path::new(WORK_DIR)) {
+        let reason = format!("{WORK_DIR} is the working directory; mount the volume below it");
         return Err(spec.invalid("mounts", reason));
     }
-    if launch.mounts.iter().any(|mount| mount.task_path == Path::new(MOUNT_POINT)) {
-        return Ok(MOUNT_POINT.into());
+    if launch.mounts.iter().any(|mount| mount.task_path == Path::new(WORK_DIR)) {
+        return Ok(WORK_DIR.into());
     }
     let other_user = other_user(launch);
     let dir = path(spec);
     let failed = |error| Error::io(format!("creating working directory {}", dir.display()), error);
     let dir = make(&dir, other_user, launch.security.group).map_err(failed)?;
-    let needs_mount =
-        |mount: &Mount| mount.task_path.starts_with(MOUNT_POINT) || hides(mount, &dir);
+    let needs_mount = |mount: &Mount| mount.task_path.starts_with(WORK_DIR) || hides(mount, &dir);
     // Other users cannot enter the node's directory.
     if other_user.is_none() && !spec.confined && !launch.mounts.iter().any(needs_mount) {
         return Ok(dir);
     }
     let read_only = launch.security.read_only_root;
-    launch.mounts.push(Mount { host_path: dir, task_path: MOUNT_POINT.into(), read_only });
-    Ok(MOUNT_POINT.into())
+    launch.mounts.push(Mount { host_path: dir, task_path: WORK_DIR.into(), read_only });
+    Ok(WORK_DIR.into())
 }
 
 /// Creates the directory if it is missing, and returns its canonical path.

@@ -3,7 +3,13 @@
 use quorate_executor::DeviceNode;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::PathBuf;
+
+/// Where a task sees its own directory if it cannot reach it at its own path, or has mounts within it.
+pub(crate) const WORK_DIR: &str = "/.quorate/work";
+/// The user IDs of confined tasks: above the ranges of pods with users of their own, and below those that systemd reserves.
+pub(crate) const DYNAMIC_IDS: Range<u32> = 0x7FA0_0000..0x7FE0_0000;
 
 /// The root directory of a [confined](quorate_executor::TaskConfig::confined) task, apart from its mounts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

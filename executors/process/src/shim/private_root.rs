@@ -11,10 +11,8 @@ use super::mount_points::{MountPoints, clone, create_as_task, is_directory, pin,
 use super::sandbox::Sandbox;
 use super::{landlock_rules, sys, system_files, userns};
 use crate::os::context::Context;
-use crate::prepare::identity::is_dynamic;
-use crate::prepare::work_dir::MOUNT_POINT;
 use crate::protocol::launch::MountNamespace;
-use crate::protocol::private_root::{PrivateRoot, ReaperNamespaces};
+use crate::protocol::private_root::{DYNAMIC_IDS, PrivateRoot, ReaperNamespaces, WORK_DIR};
 use quorate_executor::{Descriptor, DeviceNode};
 use rustix::fs::{CWD, FileType, Gid, Mode, Uid, chmod, chown, fstat, mknodat, stat, symlink};
 use rustix::io::Errno;
@@ -123,7 +121,7 @@ struct Owner {
 /// Fills the new root, which is the working directory.
 fn fill(new: &OwnedFd, root: &PrivateRoot, owner: Owner) -> io::Result<()> {
     system_files::mount_all()?;
-    system_files::write_accounts(owner.user, owner.group, MOUNT_POINT)?;
+    system_files::write_accounts(owner.user, owner.group, WORK_DIR)?;
     sys::set_read_only(new)?;
     // Only the root itself takes further mount points.
     mount_remount(".", MountFlags::BIND | MountFlags::NOSUID | MountFlags::NODEV, c"")?;
@@ -233,7 +231,7 @@ impl ProgramFile {
             }
             let is_public =
                 Mode::from_raw_mode(fstat(&tree)?.st_mode).contains(Mode::ROTH | Mode::XOTH);
-            if is_dynamic(maps.owner.user) && !is_public {
+            if DYNAMIC_IDS.contains(&maps.owner.user) && !is_public {
                 maps.apply(&tree, false)?;
             }
             place(&tree, &points.find(&path, false)?.file)?;

@@ -199,7 +199,7 @@ impl Reader {
         let Some(index) = self.declared_index()? else { return Ok(verdict) };
         if catalog.is_unchecked(index) {
             let proposer =
-                Some(&*self.proposer).filter(|_| self.consistency == Consistency::Linearizable);
+                (self.consistency == Consistency::Linearizable).then_some(&*self.proposer);
             // Boxed, so that the future of most queries stays small.
             Box::pin(check_index(&*self.store, proposer, &self.machine, index, self.consistency))
                 .await?;

@@ -42,7 +42,8 @@ impl LeaderMachine for Installed {
                 || source.room() >= Room::needed(&source, &self.machine.keys, &effects.writes));
         source.decryptor.finish()?;
         self.encrypt(state, &mut effects.writes)?;
-        let evaluation = Evaluation::new(effects.outcome.0, effects.writes.into_iter().collect());
+        let evaluation = Evaluation::new(effects.outcome.0, effects.writes.into_iter().collect())
+            .with_unversioned(self.machine.keys.sessions.clone());
         Ok(if fits_full_store { evaluation.without_growth() } else { evaluation })
     }
 }

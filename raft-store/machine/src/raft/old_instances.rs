@@ -61,7 +61,8 @@ mod tests {
 
     #[test]
     fn an_old_instance_is_awaited_until_it_returns_upgraded_or_its_time_is_over() {
-        let (instances, start) = (OldInstances::default(), Monotonic::default());
+        let instances = OldInstances::default();
+        let start = Monotonic::default();
         let until = start + RESTART_GRACE;
         instances.update(&[announcement("a", "shop")], start);
         assert_eq!(instances.update(&[announcement("b", NAME)], start), Some(until));

@@ -283,8 +283,12 @@ pub(crate) async fn check_index(
     if !agrees && let Err(failure) = status.catalog.check_function(index) {
         tracing::warn!(machine = machine.name, "{}", failure.text());
     }
-    if let Some(proposer) = proposer.filter(|_| agrees && record.check.is_some()) {
-        let (generation, build) = (record.generation(), index.verdicts.build());
+    if let Some(proposer) = proposer
+        && agrees
+        && record.check.is_some()
+    {
+        let generation = record.generation();
+        let build = index.verdicts.build();
         Note::IndexAgrees { path: index.path.clone(), generation, build }
             .send(machine, proposer)
             .await?;

@@ -1,7 +1,7 @@
 //! The machine's side of sessions: the last command of each sender.
 
-use super::Sequence;
 use super::senders::SESSION_LENGTH;
+use super::{Sequence, block};
 use crate::apply::{Effects, Registered};
 use crate::keys::Keys;
 use crate::large_answers::{self, fit_one_command};
@@ -23,12 +23,20 @@ const MAX_EXPIRED: usize = 128;
 /// The number of a record that cannot be decrypted or decoded. Such a record counts as expired.
 const UNREADABLE: u64 = u64::MAX;
 
+/// A block is stored as a record with the number 0, whose outcome is this and the entries.
+const BLOCK_MARK: &[u8] = &[Kind::Expired as u8];
+
 /// What a machine knows of one sender.
 pub(crate) struct Records<'a> {
     source: &'a dyn Source,
     keys: &'a Keys,
     sequence: Sequence,
+    /// The key of its own record, and that of its block.
     key: Bytes,
+    block_key: Bytes,
+    /// The entries of that block.
+    block: Bytes,
+    /// The later one of its own record and its entry in the block.
     last: Option<Record>,
 }
 
@@ -42,29 +50,49 @@ struct Record {
 impl<'a> Records<'a> {
     pub(crate) fn read(source: &'a dyn Source, keys: &'a Keys, sequence: Sequence) -> Self {
         let Sequence { session, sender, .. } = sequence;
-        let parts: [&[u8]; 4] = [
-            &keys.sessions,
-            &session.created.to_be_bytes(),
-            &session.random.to_be_bytes(),
-            &sender.to_be_bytes(),
-        ];
-        let key = Bytes::from(parts.concat());
-        Self { source, keys, sequence, last: source.get(&key).map(Record::decode), key }
+        let key_of = |id: u32| {
+            let parts: [&[u8]; 4] = [
+                &keys.sessions,
+                &session.created.to_be_bytes(),
+                &session.random.to_be_bytes(),
+                &id.to_be_bytes(),
+            ];
+            Bytes::from(parts.concat())
+        };
+        let key = key_of(sender);
+        let block_key = key_of(block::id_of(sender));
+        let mut block = Bytes::new();
+        let in_block = source.get(&block_key).map(Record::decode).and_then(|record| {
+            if record.number == UNREADABLE {
+                return Some(record);
+            }
+            block = record.outcome.0.slice(BLOCK_MARK.len().min(record.outcome.0.len())..);
+            block::get(&block, sender).map(|(number, outcome)| Record {
+                number,
+                outcome: Outcome(outcome),
+                ..record
+            })
+        });
+        let own = source.get(&key).map(Record::decode);
+        let last = own.into_iter().chain(in_block).max_by_key(|record| record.number);
+        Self { source, keys, sequence, key, block_key, block, last }
     }
 
     /// The outcome of the attempt, unless the command has to run.
     pub(crate) fn outcome(&self) -> Option<Outcome> {
-        let Some(last) = &self.last else {
+        // The later one of a sender's two records may have expired before the other.
+        let unless_expired = || {
             let min_created = self.min_created();
-            let expired = || Outcome::new(Kind::Expired, min_created.to_be_bytes());
-            return (self.sequence.session.created < min_created).then(expired);
+            (self.sequence.session.created < min_created)
+                .then(|| Outcome::new(Kind::Expired, min_created.to_be_bytes()))
         };
+        let Some(last) = &self.last else { return unless_expired() };
         if last.number == UNREADABLE {
             let min_created = self.sequence.session.created.saturating_add(1);
             return Some(Outcome::new(Kind::Expired, min_created.to_be_bytes()));
         }
         match self.sequence.number.cmp(&last.number) {
-            Ordering::Greater => None,
+            Ordering::Greater => unless_expired(),
             Ordering::Equal => {
                 let large =
                     self.large_answer(&self.key, last).and_then(|key| self.source.get(&key));
@@ -94,17 +122,25 @@ impl<'a> Records<'a> {
             written: self.source.wall_time().unwrap_or_default().into(),
             outcome: if is_large { Outcome::new(Kind::Forgotten, "") } else { outcome.clone() },
         };
+        let former_answer = self.last.as_ref().and_then(|last| self.large_answer(&self.key, last));
+        // Only a sender's own record leads to a large answer.
+        let is_short =
+            !is_large && former_answer.is_none() && outcome.0.len() <= block::MAX_OUTCOME_BYTES;
         if has_room && writes.len() < MAX_TXN_OPS / 2 {
-            if let Some(key) =
-                self.last.as_ref().and_then(|last| self.large_answer(&self.key, last))
-            {
-                writes.insert(key, None);
-            }
+            writes.extend(former_answer.map(|key| (key, None)));
             if self.last.is_none() || record.number.is_multiple_of(EXPIRY_INTERVAL) {
                 self.expire(record.written, writes);
             }
         }
-        writes.insert(self.key.clone(), Some(record.encode()));
+        if is_short {
+            let mut value =
+                Record { number: 0, outcome: Outcome(Bytes::from_static(BLOCK_MARK)), ..record }
+                    .encode();
+            block::put(&mut value, &self.block, self.sequence.sender, record.number, &outcome.0);
+            writes.insert(self.block_key.clone(), Some(value.into()));
+            return;
+        }
+        writes.insert(self.key.clone(), Some(record.encode().into()));
         if let Some(key) = self.large_answer(&self.key, &record) {
             large_answers::keep(self.source, &self.keys.root, key, outcome, window, writes);
         }
@@ -152,8 +188,8 @@ impl<'a> Records<'a> {
 }
 
 impl Record {
-    fn encode(&self) -> Bytes {
-        [&self.number.to_be_bytes()[..], &self.written.to_bytes(), &self.outcome.0].concat().into()
+    fn encode(&self) -> Vec<u8> {
+        [&self.number.to_be_bytes()[..], &self.written.to_bytes(), &self.outcome.0].concat()
     }
 
     fn decode(bytes: Bytes) -> Self {

@@ -112,7 +112,8 @@ fn no_order_of_attempts_and_no_clock_applies_a_command_twice() {
             let sequence = first(1 + command / 20, u32::from(command % 2 == 0), command);
             let sequence = Sequence { is_repetition: below(2) == 0, ..sequence };
             leader.1.time.0 = RETENTION * u32::from(below(10) == 0) * 2;
-            let _ = leader.add(sequence, 1 << command);
+            // Long answers have a record of their own, and short ones are in a block.
+            leader.send(sequence, (1 << command, if command % 3 == 0 { 100 } else { 0 }));
             let balance = leader.add(first(u64::MAX, 1, 1), 0).unwrap();
             assert!(balance == applied || balance == applied | 1 << command, "seed {seed}");
             applied = balance;

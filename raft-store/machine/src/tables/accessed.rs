@@ -41,7 +41,7 @@ impl Accessed {
 
     /// The failure of a command that may have moved a row, and lost a field of it.
     pub(crate) fn into_failure(self) -> Option<Outcome> {
-        self.deleted_field.into_inner().filter(|_| self.has_added_row.get())
+        if self.has_added_row.get() { self.deleted_field.into_inner() } else { None }
     }
 
     pub(super) fn note_row(&self, key: Bytes) {

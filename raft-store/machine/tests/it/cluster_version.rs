@@ -48,7 +48,8 @@ async fn it_waits_for_an_instance_of_release_0_5_and_then_refuses_that_release()
     ] {
         assert_eq!(cluster.count(records).await, 0);
     }
-    let (store, old) = (cluster.member(0).store(), BTreeMap::from([("open-tables".to_owned(), 1)]));
+    let store = cluster.member(0).store();
+    let old = BTreeMap::from([("open-tables".to_owned(), 1)]);
     check_versions(&store, &old).await.unwrap();
 
     store.txn(upgrade_of_the_old_instance()).await.unwrap();

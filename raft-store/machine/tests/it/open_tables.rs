@@ -125,7 +125,8 @@ async fn an_earlier_release_drops_no_new_field_whoever_leads() {
             );
             client.unwrap().activation_timeout(std::time::Duration::ZERO)
         });
-        let (old, new) = (old.table(OLD), new.table(NEW));
+        let old = old.table(OLD);
+        let new = new.table(NEW);
         new.insert(&1, &New { logins: 1, banned: true }).await.unwrap();
         let swapped =
             old.compare_and_swap(&1, Some(&Old { logins: 1 }), Some(&Old { logins: 2 })).await;

@@ -57,7 +57,8 @@ async fn hand_around(trial: &Trial) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_are_upgraded_one_at_a_time_and_may_go_back() {
     let root = tempfile::tempdir().unwrap();
-    let (older, newer) = (older(), newer());
+    let older = older();
+    let newer = newer();
     let trial = Trial::begin(root.path(), 3, &older).await;
     let writers = trial.write_from(4, 16);
     let leader = trial.leader().await;

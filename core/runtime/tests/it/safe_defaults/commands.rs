@@ -32,7 +32,8 @@ async fn each_command_is_applied_once_across_an_election() {
     let all = try_join_all(starts).await.unwrap();
     wait_for_roles(&all, 3, 0).await;
     let first = leader(&all).await;
-    let (next, is_over) = (AtomicU32::new(0), AtomicBool::new(false));
+    let next = AtomicU32::new(0);
+    let is_over = AtomicBool::new(false);
     let pay = async |payer: usize| {
         let payments = all[[(first + 1) % 3, 3][payer % 2]].machine::<Payments>().unwrap();
         while !is_over.load(Ordering::Relaxed) {

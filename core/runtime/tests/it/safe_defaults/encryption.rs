@@ -23,7 +23,8 @@ async fn values_of_maps_and_of_the_store_are_encrypted_and_can_be_compared() {
     let dir = tempfile::tempdir().unwrap();
     let builder = Instance::builder(dir.path().join("data")).machine(Notes);
     let instance = builder.encryption(EncryptionKey::generate()).start().await.unwrap();
-    let (store, tokens) = (instance.store(), instance.map::<String>("/tokens/"));
+    let store = instance.store();
+    let tokens = instance.map::<String>("/tokens/");
     tokens.insert("ada", &SECRET.to_owned()).await.unwrap();
     write(&instance, 1, SECRET).await;
     store.txn(Txn::put("owner", SECRET)).await.unwrap();

@@ -38,7 +38,8 @@ async fn writes_pass(instance: Instance) -> bool {
 
 #[tokio::test]
 async fn the_task_of_a_removed_item_writes_only_where_it_opts_out() {
-    let (instance, other_cluster) = (start().await, start().await);
+    let instance = start().await;
+    let other_cluster = start().await;
     let neighbour = Instance::in_memory().beside(&instance).machine(Notes).start().await.unwrap();
     let _handling = instance
         .handle(WRITE, {
@@ -108,7 +109,8 @@ async fn a_handler_carries_its_own_grant_and_not_that_of_its_caller() {
         });
     let own = instance.clone();
     let _serving = notes.serve(move |assignment| {
-        let (handlers, instance) = (handlers.clone(), own.clone());
+        let handlers = handlers.clone();
+        let instance = own.clone();
         async move {
             handlers.attach(&assignment.acquire().await, instance);
             Ok(())
@@ -133,9 +135,13 @@ async fn a_task_of_a_former_leader_cannot_write() {
     let first = leader(&all).await;
     let survivor = all[(first + 1) % 3].clone();
     let lead = |instance: &Instance| {
-        let (report, resume, survivor) = (report.clone(), resume.clone(), survivor.clone());
+        let report = report.clone();
+        let resume = resume.clone();
+        let survivor = survivor.clone();
         instance.while_leading(move |_| {
-            let (report, resume, survivor) = (report.clone(), resume.clone(), survivor.clone());
+            let report = report.clone();
+            let resume = resume.clone();
+            let survivor = survivor.clone();
             async move {
                 let late = spawn_detached(keep_fence(async move {
                     resume.notified().await;

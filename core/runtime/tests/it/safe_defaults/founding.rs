@@ -25,7 +25,8 @@ fn seeds(dir: &Path, secret: &Secret) -> Vec<(String, InstanceBuilder)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn seeds_wait_for_the_explicit_step_which_can_be_repeated_anywhere() {
-    let (dir, secret) = (tempfile::tempdir().unwrap(), Secret::generate());
+    let dir = tempfile::tempdir().unwrap();
+    let secret = Secret::generate();
     let (addresses, builders): (Vec<_>, Vec<_>) = seeds(dir.path(), &secret).into_iter().unzip();
     let monitors = [(); 3].map(|()| Monitor::default());
     let starts = try_join_all(

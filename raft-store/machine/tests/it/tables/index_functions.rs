@@ -77,7 +77,8 @@ async fn add<const FUNCTION: u8>(
 #[tokio::test]
 async fn the_index_is_built_again_once_and_a_former_leader_does_not_build_it_back() {
     let store = new_store();
-    let (old, new) = (only(app::<Users<EXACT>>()), only(app::<Users<CASELESS>>()));
+    let old = only(app::<Users<EXACT>>());
+    let new = only(app::<Users<CASELESS>>());
     let leader = old.in_memory(store.clone()).await.unwrap();
     add(&client::<EXACT>(&old, &store, &leader), 0..3).await;
     let follower = client::<CASELESS>(&new, &store, &leader).activation_timeout(Duration::ZERO);
@@ -142,7 +143,8 @@ async fn a_former_release_hands_the_lead_to_the_one_that_has_built_the_index_aga
 #[tokio::test]
 async fn a_build_that_has_agreed_checks_the_rows_that_another_has_written_since() {
     let store = new_store();
-    let (old, new) = (only(app::<Users<EXACT>>()), only(app::<Users<CASELESS>>()));
+    let old = only(app::<Users<EXACT>>());
+    let new = only(app::<Users<CASELESS>>());
     let leader = old.in_memory(store.clone()).await.unwrap();
     add(&client::<EXACT>(&old, &store, &leader), 0..2).await;
     assert_eq!(find(&client::<CASELESS>(&new, &store, &leader), "bob@a").await.unwrap(), Some(1));
@@ -178,7 +180,8 @@ async fn a_build_that_agrees_compares_once_and_builds_nothing() {
 #[tokio::test]
 async fn waiting_for_the_schema_compares_the_indexes() {
     let store = new_store();
-    let (old, new) = (only(app::<Users<EXACT>>()), only(app::<Users<CASELESS>>()));
+    let old = only(app::<Users<EXACT>>());
+    let new = only(app::<Users<CASELESS>>());
     let leader = old.in_memory(store.clone()).await.unwrap();
     add(&client::<EXACT>(&old, &store, &leader), 0..2).await;
     soon(client::<CASELESS>(&new, &store, &leader).wait_for_schema()).await.unwrap();

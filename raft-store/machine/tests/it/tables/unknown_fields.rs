@@ -260,7 +260,8 @@ fn alternate<X: Extra>(seed: u64) -> (u32, u32) {
     let below = |limit: u64| u8::try_from(random.next_u64() % limit).unwrap();
     let mut later = Harness::new(Editor::<Token>(PhantomData));
     let mut model = Row::<Token>::default();
-    let (mut applied, mut refused) = (0, 0);
+    let mut applied = 0;
+    let mut refused = 0;
     // Each seed keeps to a few parts, so that their tokens come and go.
     let parts = [below(14), below(14), 6 + below(4)];
     for _ in 0..30 {
