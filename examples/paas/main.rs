@@ -80,10 +80,13 @@ async fn visit(apps: State<Workloads>, Path(name): Path<String>) -> Result<Redir
     Ok(Redirect::temporary(&format!("http://{endpoint}/")))
 }
 
-async fn authenticate(State(token): State<String>, request: Request) -> Result<Request> {
+async fn authenticate(
+    State(token): State<String>,
+    request: Request,
+) -> Result<Request, StatusCode> {
     let shown = request.headers().get(AUTHORIZATION).map_or(&[][..], |it| it.as_bytes());
     let is_right = bool::from(shown.ct_eq(format!("Bearer {token}").as_bytes()));
-    if is_right { Ok(request) } else { Err(StatusCode::UNAUTHORIZED.into()) }
+    if is_right { Ok(request) } else { Err(StatusCode::UNAUTHORIZED) }
 }
 
 fn status(apps: &Workloads, name: &str) -> Result<WorkloadStatus> {

@@ -1,7 +1,7 @@
 //! The network of a container that has one of its own: pasta forwards its traffic through sockets of the machine.
 
 use quorate_executor::TaskConfig;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
@@ -33,7 +33,7 @@ pub(crate) fn command(pasta: &Path, spec: &TaskConfig) -> Vec<String> {
     let of_ipv6 = format!(" --address {ADDRESS_V6} --gateway {GATEWAY_V6}");
     let has_ipv4 = has_default_route("/proc/net/route", 1, "00000000");
     let has_ipv6 = has_default_route("/proc/net/ipv6_route", 1, "00");
-    let needs_ipv6 = spec.serves.iter().any(|address| address.is_ipv6());
+    let needs_ipv6 = spec.serves.iter().any(SocketAddr::is_ipv6);
     let has_route = match spec.serves.first() {
         Some(_) if needs_ipv6 => has_ipv6,
         Some(_) => has_ipv4,

@@ -29,7 +29,7 @@ impl Survivors {
         let mut found = Vec::from_iter(main.and_then(|(pid, _)| Process::read(pid)));
         match (self.groups.first(), self.leader) {
             (Some(group), _) => {
-                found.extend(group.processes().into_iter().filter_map(Process::read))
+                found.extend(group.processes().into_iter().filter_map(Process::read));
             }
             (None, Some(leader)) => found.extend(session_of(leader, self.ticks)?),
             (None, None) => {}

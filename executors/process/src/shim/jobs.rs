@@ -54,7 +54,7 @@ pub(super) fn serve() -> io::Result<()> {
         let mut message = [0; 2];
         match seqpacket::receive(socket, &mut message) {
             Ok((1.., descriptors)) => {
-                reapers.extend(fork(message, descriptors).map(Pid::as_raw_pid))
+                reapers.extend(fork(message, descriptors).map(Pid::as_raw_pid));
             }
             Err(Errno::AGAIN | Errno::INTR) => {}
             Ok(_) | Err(_) => requests = None,
