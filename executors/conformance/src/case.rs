@@ -66,6 +66,8 @@ pub enum Need {
     NoNetwork,
     /// [`Capabilities::own_networks`], on a machine that has what they need.
     OwnNetworks,
+    /// The executor lacks [`Capabilities::refuses_confined`].
+    Confines,
 }
 
 impl Need {
@@ -95,6 +97,7 @@ impl Need {
             Self::Signals => capabilities.signals,
             Self::NoNetwork => capabilities.no_network,
             Self::OwnNetworks => capabilities.own_networks && !capabilities.refuses_own_network,
+            Self::Confines => !capabilities.refuses_confined,
             Self::Files => subject.shares_files,
             Self::Processes => subject.shares_processes,
             Self::Network => subject.shares_network,

@@ -30,6 +30,8 @@
 mod bench;
 mod case;
 mod cases;
+#[doc(hidden)]
+pub mod cdi;
 mod failure;
 pub mod faulty;
 mod log;

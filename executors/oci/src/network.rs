@@ -31,8 +31,8 @@ pub(crate) fn command(pasta: &Path, spec: &TaskConfig) -> Vec<String> {
         " --address {ADDRESS} --netmask 24 --gateway {GATEWAY} --dns-forward {NAME_SERVER}"
     );
     let of_ipv6 = format!(" --address {ADDRESS_V6} --gateway {GATEWAY_V6}");
-    let has_ipv4 = has_default_route("/proc/net/route", 1, "00000000");
-    let has_ipv6 = has_default_route("/proc/net/ipv6_route", 1, "00");
+    let has_ipv4 = has_default_route("/proc/thread-self/net/route", 1, "00000000");
+    let has_ipv6 = has_default_route("/proc/thread-self/net/ipv6_route", 1, "00");
     let needs_ipv6 = spec.serves.iter().any(SocketAddr::is_ipv6);
     let has_route = match spec.serves.first() {
         Some(_) if needs_ipv6 => has_ipv6,

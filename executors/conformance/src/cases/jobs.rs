@@ -35,7 +35,11 @@ pub(super) const CASES: &[Case] = &[
         no_network,
         [Jobs, Unix, Network, NoNetwork]
     ),
-    case!("job.reads_no_file_and_no_variable_of_its_caller", confined, [Jobs, Files, Mounts]),
+    case!(
+        "job.reads_no_file_and_no_variable_of_its_caller",
+        confined,
+        [Jobs, Files, Mounts, Confines]
+    ),
     case!(
         "job.a_container_reaches_no_loopback_port_of_its_machine",
         own_network,
@@ -44,9 +48,13 @@ pub(super) const CASES: &[Case] = &[
     case!("job.a_port_of_a_container_is_published", published, [Network, OwnNetworks]),
 ];
 
+/// It is as confined as this machine allows.
 fn job(b: &Bench<'_>, steps: &[&str]) -> Job {
     let task = b.new_task("main", steps);
-    Job::new(task.image).args(task.args)
+    let can = b.executor().capabilities();
+    let job = Job::new(task.image).args(task.args);
+    let job = if can.refuses_confined { job.unconfined() } else { job };
+    if can.refuses_own_network { job.host_network() } else { job }
 }
 
 async fn outcome(b: &Bench<'_>, job: Job) -> Result<Result<Output, JobError>, Failure> {

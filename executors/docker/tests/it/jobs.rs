@@ -267,3 +267,15 @@ async fn jobs_follow_the_pull_policy_and_an_upgrade_of_the_engine() {
         assert_eq!(paths.contains("/images/create"), is_pulled, "{paths}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_gets_the_device_of_a_cdi_spec() {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(()) = require(Need::Privilege("root"), rustix::process::geteuid().is_root()) else {
+        return;
+    };
+    let Some(bench) = Bench::open(dir.path()).await else { return };
+    let executor = connect(bench.options.clone()).await;
+    quorate_conformance::cdi::assert_job_gets_its_device(&executor, Job::new(&bench.image)).await;
+    bench.clean().await;
+}

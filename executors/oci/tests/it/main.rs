@@ -5,6 +5,7 @@
 mod confinement;
 mod containers;
 mod copies;
+mod jobs;
 mod kernel;
 mod layers;
 mod namespaces;

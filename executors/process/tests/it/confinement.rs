@@ -191,6 +191,14 @@ async fn a_task_opens_its_own_device_and_no_other() {
     node.executor.remove_pod(&spec.id.pod).await.unwrap();
 }
 
+#[tokio::test]
+async fn a_job_gets_the_device_of_a_cdi_spec() {
+    let Some(node) = Node::privileged() else { return };
+    let probe = quorate_conformance::Probe::build(node.dir.path()).unwrap();
+    let job = Job::new(probe.path().to_str().unwrap());
+    quorate_conformance::cdi::assert_job_gets_its_device(&node.executor, job).await;
+}
+
 /// Neither of them sees the end of the other, as with one `kill -9` for both.
 fn kill_together(helpers: &[i32]) {
     helpers.iter().for_each(|pid| signal(*pid, Signal::STOP));

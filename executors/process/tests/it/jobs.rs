@@ -74,7 +74,7 @@ async fn a_job_ends_at_its_timeout_while_its_caller_is_paused() {
     if let Ok(token) = std::env::var("JOB_TOKEN") {
         let node = Node::new();
         let script = format!("touch $1/began; kill -STOP {}; sleep 600; :", std::process::id());
-        let job = shell(&script).arg(token).arg(std::env::var("TMPDIR").unwrap());
+        let job = shell(&script).arg(token).arg(std::env::var("TMPDIR").unwrap()).unconfined();
         let output = job.timeout(Duration::from_secs(2)).output(&node.executor).await.unwrap();
         assert!(output.status.timed_out(), "{output:?}");
         return;

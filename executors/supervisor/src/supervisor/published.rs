@@ -41,3 +41,18 @@ fn listens(pid: u32, port: u16) -> io::Result<bool> {
     let read = |table| std::fs::read_to_string(format!("/proc/{pid}/net/{table}"));
     Ok(has_listener(read("tcp")?) || read("tcp6").is_ok_and(has_listener))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_socket_that_listens_counts() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        for (address, is_listener) in [(listener.local_addr(), true), (client.local_addr(), false)]
+        {
+            assert_eq!(listens(std::process::id(), address.unwrap().port()).unwrap(), is_listener);
+        }
+    }
+}

@@ -164,7 +164,8 @@ async fn the_records_of_former_sessions_expire_and_their_commands_are_never_run(
     assert_eq!(account.execute(1).await.unwrap(), Ok(1));
     network.plan([Fault::Slow(Duration::from_secs(1)); 50]);
     join_all((0..50).map(|_| account.execute(1))).await;
-    assert_eq!(count(&store, "sessions").await, 50);
+    // The 50 senders share two blocks.
+    assert_eq!(count(&store, "sessions").await, 2);
     RuntimeClock::shared().sleep(Duration::from_mins(16)).await;
     assert_eq!(account.execute(1).await.unwrap(), Ok(52));
     assert_eq!(count(&store, "sessions").await, 1);
