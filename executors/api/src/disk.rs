@@ -241,19 +241,6 @@ fn identity(dir: &OwnedFd) -> Result<(i128, i128), Errno> {
     fstat(dir).map(|found| (found.st_dev.into(), found.st_ino.into()))
 }
 
-/// Whether the disk of a directory has no room for the few small files that record a task.
-#[must_use]
-pub fn is_disk_full(dir: &Path) -> bool {
-    const RECORD_BYTES: u64 = 64 << 10;
-    rustix::fs::statvfs(dir).is_ok_and(|disk| {
-        let blocks =
-            if rustix::process::geteuid().is_root() { disk.f_bfree } else { disk.f_bavail };
-        // Some file systems report no size, or no number of files.
-        let lacks_bytes = disk.f_blocks > 0 && blocks.saturating_mul(disk.f_frsize) < RECORD_BYTES;
-        lacks_bytes || (disk.f_files > 0 && disk.f_ffree == 0)
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -76,8 +76,6 @@ pub use check::is_plain_name;
 pub use config::{TaskConfig, TaskResources};
 pub use descriptor::Descriptor;
 pub use device::{DeviceNode, OciHook};
-#[doc(hidden)]
-pub use disk::is_disk_full;
 pub use disk::{disk_usage, inode_usage, label_tree, remove_tree, share_tree, tree_usage};
 pub use error::Error;
 pub use exec::{ExecConfig, ExecEvent, ExecInput, ExecResize, ExecSession, TerminalSize};

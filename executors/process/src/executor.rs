@@ -254,9 +254,6 @@ impl ProcessExecutor {
         if i32::try_from(std::process::id()).ok().and_then(Process::read).is_none() {
             return Some("/proc is not readable; mount it".to_owned());
         }
-        if quorate_executor::is_disk_full(dir) {
-            return Some(format!("the disk of the runtime directory {} is full", dir.display()));
-        }
         let writable = rustix::fs::access(dir, rustix::fs::Access::WRITE_OK);
         let reason = writable.err()?;
         Some(format!("runtime directory {}: {reason}; make it writable", dir.display()))

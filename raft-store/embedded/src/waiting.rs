@@ -1,7 +1,6 @@
 //! How a start logs that it waits for other processes. They are rarely started at the same moment, so at first that is
 //! no reason to warn.
 
-use quorate_seams::unstable::notify_service_manager;
 use quorate_seams::{Clock, Monotonic};
 use std::fmt::Display;
 use std::time::Duration;
@@ -27,10 +26,6 @@ impl Waiting {
 
     /// Logs the error of the latest attempt.
     pub fn log(&self, clock: &dyn Clock, error: &dyn Display) {
-        // The log has the same.
-        let _ = notify_service_manager(
-            &format!("STATUS=Waiting for a majority of the voters: {error}").replace('\n', " "),
-        );
         if clock.now() < self.began + WARN_AFTER {
             tracing::info!(%error, "waiting for a majority of the voters");
         } else {

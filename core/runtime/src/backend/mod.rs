@@ -90,7 +90,13 @@ where
     let waiting = Waiting::begin(clock);
     loop {
         match step().await.map_err(Into::<Error>::into) {
-            Err(error) if error.is_transient() => waiting.log(clock, &error),
+            Err(error) if error.is_transient() => {
+                waiting.log(clock, &error);
+                // The log has the same.
+                let _ = quorate_seams::unstable::notify_service_manager(
+                    &format!("STATUS=Waiting: {error}").replace('\n', " "),
+                );
+            }
             settled => return settled,
         }
         clock.sleep(RETRY_INTERVAL).await;

@@ -153,4 +153,30 @@ async fn replicas_avoid_a_machine_whose_disk_is_full_until_it_has_room() {
 
     std::fs::remove_file(dir.join("c/logs")).unwrap();
     is_ready("waiting").await.unwrap();
+
+    // Of d, only the executor's directory is on that disk.
+    for (name, disk) in [("d", "c"), ("e", "e")] {
+        let options = ProcessOptions::new(dir.join(disk).join("run"));
+        let processes = ProcessExecutor::new(options, Seams::system()).unwrap();
+        let supervisor =
+            SupervisorOptions::new(dir.join(name).join("supervisor")).executor(processes);
+        machines.push(
+            Instance::in_memory()
+                .name(name)
+                .beside(&first)
+                .supervisor(supervisor)
+                .start()
+                .await
+                .unwrap(),
+        );
+    }
+    let sleep =
+        |name| Workload::service(name, Job::new("/bin/sleep").arg("600").runtime_class("process"));
+    std::fs::write(dir.join("c/logs"), vec![1; 2 << 20]).unwrap_err();
+    workloads.apply(&sleep("processes").replicas(4)).await.unwrap();
+    let allocations = is_ready("processes").await.unwrap().allocations;
+    assert!(
+        allocations.iter().all(|it| it.instance == "e" || it.program.state.has_ended()),
+        "{allocations:?}"
+    );
 }

@@ -8,7 +8,6 @@ use quorate_executor::procfs::{Process, descendants};
 use quorate_executor::{Job, Pull, SharedExecutor, TaskConfig};
 use quorate_test_support::{Need, eventually, installed, netns, require};
 use rustix::process::Signal;
-use std::io::Read;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use tempfile::TempDir;
 
@@ -54,15 +53,19 @@ async fn calls_out_and_is_called(has_route: bool, hosts: &[&str]) {
 
     for host in hosts {
         let address: SocketAddr = format!("{host}:8000").parse().unwrap();
-        let mut task = TaskConfig::new(task_id(&pod(), "main"), IMAGE, dir.path());
-        task.args = vec!["listen=8000".to_owned(), "hang".to_owned()];
+        let mut task = TaskConfig::new(task_id(&pod(), "main"), IMAGE, dir.path().join(host));
+        std::fs::create_dir(&task.pod_dir).unwrap();
+        task.args = ["listen=8000", "out=called", "hang"].map(str::to_owned).into();
         task.own_network = true;
         task.serves = vec![address];
         executor.pull(IMAGE, &Pull::default()).await.unwrap();
         executor.create_task(&task).await.unwrap();
         let main = executor.start(&task.id).await.unwrap().pid.unwrap().cast_signed();
-        let greets = || TcpStream::connect(address)?.read_exact(&mut [0; 6]);
-        eventually("it greets", async || greets().is_ok()).await;
+        let has_said =
+            |text| std::fs::read_to_string(&task.log_path).is_ok_and(|log| log.contains(text));
+        eventually("it listens", async || has_said("port 8000")).await;
+        let _client = TcpStream::connect(address).unwrap();
+        eventually("it is called", async || has_said("called")).await;
 
         // The port is free also if nothing is left to stop pasta.
         let reaper = Process::read(Process::read(main).unwrap().parent).unwrap();

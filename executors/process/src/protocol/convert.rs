@@ -37,7 +37,13 @@ impl Refusal {
             Self::Malformed(reason) => {
                 unreachable(format!("the shim rejected a request: {reason}"))
             }
-            Self::Io { what, reason } => Error::io(what, std::io::Error::other(reason)),
+            Self::Io { what, reason, errno } => Error::io(
+                what,
+                errno.map_or_else(
+                    || std::io::Error::other(reason),
+                    std::io::Error::from_raw_os_error,
+                ),
+            ),
         }
     }
 }

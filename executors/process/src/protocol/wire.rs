@@ -158,11 +158,22 @@ pub(crate) enum Refusal {
     Absent,
     Runs(TaskId),
     Exited(TaskId),
-    Start { command: String, reason: String },
-    Version { speaks: u32 },
+    Start {
+        command: String,
+        reason: String,
+    },
+    Version {
+        speaks: u32,
+    },
     NoDeadline(TaskId),
     Malformed(String),
-    Io { what: String, reason: String },
+    Io {
+        what: String,
+        reason: String,
+        /// The error's number, if the kernel has given one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        errno: Option<i32>,
+    },
 }
 
 /// Encodes each byte as one character, which keeps data that is mostly text short.

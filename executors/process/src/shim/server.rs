@@ -445,6 +445,7 @@ impl Server {
             return Some(Reply::Refused(Refusal::Io {
                 what: format!("attaching to {id}"),
                 reason,
+                errno: None,
             }));
         }
         match self.tasks.get_mut(id) {
@@ -623,5 +624,5 @@ fn start_again(id: &TaskId, record: &ExitRecord) -> Reply {
 }
 
 fn refused_io(what: String, error: &io::Error) -> Reply {
-    Reply::Refused(Refusal::Io { what, reason: error.to_string() })
+    Reply::Refused(Refusal::Io { what, reason: error.to_string(), errno: error.raw_os_error() })
 }

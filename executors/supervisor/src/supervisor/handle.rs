@@ -1,22 +1,21 @@
 //! The type [`Supervisor`].
 
 use super::directory::{Directory, Extras, Record};
+use super::health::NodeHealth;
 use super::node::{Backend, Node, Slots};
 use super::slot::{Desired, Entry, Slot, View};
 use super::{adopt, output, removal, worker};
 use crate::guard::{Guard, Guarded};
 use crate::journal::{self, FileError, Journal};
-use crate::logs::on_disk;
 use crate::{
     Error, LogChunk, LogOptions, LogPosition, Program, ProgramState, ProgramStatus,
     SupervisorOptions,
 };
 use bytes::Bytes;
-use futures::future::join_all;
 use futures::stream::BoxStream;
-use quorate_executor::{Health, SharedExecutor, is_disk_full, is_plain_name};
+use quorate_executor::{SharedExecutor, is_plain_name};
 use quorate_seams::sync::Mutex;
-use quorate_seams::{Seams, TaskSet, spawn_blocking, timeout};
+use quorate_seams::{Seams, TaskSet, spawn_blocking};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::net::Ipv4Addr;
@@ -25,7 +24,6 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
 const MAX_NAME_BYTES: usize = 96;
-const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
 /// A supervisor that was just dropped holds its lock until its tasks have ended.
 const LOCK_ATTEMPTS: u32 = 100;
 const LOCK_INTERVAL: Duration = Duration::from_millis(20);
@@ -69,7 +67,7 @@ impl Supervisor {
             back_off: options.back_off,
             slots: Default::default(),
             changes: watch::Sender::new(()),
-            disk_error: Mutex::default(),
+            disk_problem: Mutex::default(),
             removals,
         });
         let this = Self { node, tasks: Arc::default() };
@@ -373,7 +371,9 @@ impl Supervisor {
 
     fn check_disk(&self, name: &str) -> Result<(), Error> {
         self.node
-            .disk_problem()
+            .disk_problem
+            .lock()
+            .clone()
             .map_or(Ok(()), |reason| Err(Error::Refused { name: name.to_owned(), reason }))
     }
 
@@ -392,50 +392,8 @@ impl Supervisor {
 
     /// Asks the executors and the disk how they are.
     pub async fn health(&self) -> NodeHealth {
-        self.probe_disk().await;
-        let of_disk = self.node.disk_problem();
-        let mut answers = Vec::new();
-        for Backend { executor, .. } in &self.node.backends {
-            answers.push(timeout(&*self.node.clock, HEALTH_TIMEOUT, executor.health()));
-        }
-        let mut health =
-            NodeHealth { executors: Vec::new(), problems: Vec::from_iter(of_disk.clone()) };
-        for (backend, answer) in self.node.backends.iter().zip(join_all(answers).await) {
-            let kind = backend.executor.kind();
-            health
-                .executors
-                .push((kind.to_owned(), answer == Some(Health::Healthy) && of_disk.is_none()));
-            if let Some(Health::Unhealthy(reason)) = answer {
-                health.problems.push(format!("the executor {kind} does not work: {reason}"));
-            }
-            let strays = backend.strays.lock();
-            if !strays.is_empty() {
-                let list = strays.join(", ");
-                health.problems.push(format!("the executor {kind} runs programs of which the supervisor has no record: {list}"));
-            }
-        }
-        health
+        self.node.health().await
     }
-
-    /// Writes only if the disk has failed or looks full.
-    async fn probe_disk(&self) {
-        let has_failed = self.node.disk_error.lock().is_some();
-        let directory = &self.node.directory;
-        if has_failed || (directory.is_real() && is_disk_full(&directory.path)) {
-            let node = Arc::clone(&self.node);
-            let written = on_disk(move || node.directory.try_writing()).await;
-            *self.node.disk_error.lock() = written.err().map(|error| error.to_string());
-        }
-    }
-}
-
-/// How a supervisor's machine is doing.
-#[derive(Clone, Debug)]
-pub struct NodeHealth {
-    /// The kind of each executor, and whether programs can be started with it.
-    pub executors: Vec<(String, bool)>,
-    /// What an operator has to mend.
-    pub problems: Vec<String>,
 }
 
 async fn open(options: &SupervisorOptions, seams: &Seams) -> Result<Contents, FileError> {

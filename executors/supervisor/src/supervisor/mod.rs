@@ -3,6 +3,7 @@
 mod adopt;
 mod directory;
 mod handle;
+mod health;
 mod node;
 mod output;
 mod ports;
@@ -14,5 +15,6 @@ mod start;
 mod worker;
 
 pub use directory::Extras;
-pub use handle::{NodeHealth, Supervisor};
+pub use handle::Supervisor;
+pub use health::NodeHealth;
 pub use slot::Entry;

@@ -27,8 +27,8 @@ pub(super) struct Node {
     pub(super) slots: Mutex<Slots>,
     /// Signals each change of a program's status, or of the set of programs.
     pub(super) changes: watch::Sender<()>,
-    /// The error of the directory's disk, for as long as programs cannot be recorded there.
-    pub(super) disk_error: Mutex<Option<String>>,
+    /// Why no program can be recorded now.
+    pub(super) disk_problem: Mutex<Option<String>>,
     /// Takes the programs that are to be removed.
     pub(super) removals: mpsc::UnboundedSender<Arc<Slot>>,
 }
@@ -79,15 +79,6 @@ impl Node {
         }
         let now = Monotonic(executor.boot_time());
         (now + (deadline - self.clock.boot_time())).0
-    }
-
-    /// Why no program can be recorded now.
-    pub(super) fn disk_problem(&self) -> Option<String> {
-        let error = self.disk_error.lock().clone()?;
-        Some(format!(
-            "the disk of the supervisor's directory {} fails: {error}",
-            self.directory.path.display()
-        ))
     }
 
     pub(super) fn owns(&self, uid: &Uid) -> bool {

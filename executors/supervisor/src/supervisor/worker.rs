@@ -24,7 +24,6 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture};
 use quorate_executor::{Error, Observed, SharedExecutor, TaskConfig, TaskId};
 use quorate_seams::{Monotonic, timeout};
-use std::fmt::Display;
 use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
@@ -79,7 +78,7 @@ async fn record(node: &Arc<Node>, slot: &Arc<Slot>) -> Result<(), String> {
         on_disk(move || own.0.directory.save(&own.1.record))
     };
     if slot.may_be_refused {
-        save().await.map_err(|error| note_disk_error(node, &error))?;
+        save().await.map_err(|error| node.note_disk_error(&error))?;
     } else {
         persist(node, slot, save).await;
     }
@@ -88,12 +87,6 @@ async fn record(node: &Arc<Node>, slot: &Arc<Slot>) -> Result<(), String> {
         view.status.message = None;
     });
     Ok(())
-}
-
-/// Makes the supervisor refuse programs until its disk works again. Returns the reason.
-fn note_disk_error(node: &Node, error: &dyn Display) -> String {
-    *node.disk_error.lock() = Some(error.to_string());
-    node.disk_problem().unwrap_or_default()
 }
 
 /// Repeats a step until it succeeds, and shows its error meanwhile.
@@ -438,7 +431,7 @@ impl Worker {
                 Ok(()) => self.journalled = Some(entry),
                 Err(error) => {
                     if self.may_be_refused() {
-                        self.refusal = Some(note_disk_error(&self.node, &error));
+                        self.refusal = Some(self.node.note_disk_error(&error));
                     }
                     self.fail(&format!("cannot write the journal: {error}"));
                     if entry.record.eviction.is_none() {
@@ -545,8 +538,8 @@ impl Worker {
         self.statuses.start_failed(&id);
         let message = redact(&self.desired, &error.to_string());
         tracing::info!(program = self.slot.record.name, error = message, "cannot start a program");
-        if self.may_be_refused() && matches!(error, Error::Io { .. } | Error::Unreachable { .. }) {
-            self.refusal = self.trouble_of_machine().await;
+        if self.may_be_refused() {
+            self.refusal = self.node.note_start_error(&error);
         }
         // The executor has an exit record after `Error::Start`.
         if self.plan.restart == RestartPolicy::Never
@@ -559,18 +552,6 @@ impl Worker {
         }
         let failure = StartFailure { reason: "RunContainerError", message };
         self.history.note_start_failure(TASK, failure, &self.node.back_off, self.node.clock.now());
-    }
-
-    /// What keeps this machine from recording any program, if anything does.
-    async fn trouble_of_machine(&mut self) -> Option<String> {
-        let node = Arc::clone(&self.node);
-        if let Err(error) = on_disk(move || node.directory.try_writing()).await {
-            return Some(note_disk_error(&self.node, &error));
-        }
-        match self.executor.health().await {
-            quorate_executor::Health::Unhealthy(reason) => Some(reason),
-            quorate_executor::Health::Healthy => None,
-        }
     }
 
     fn report(&self) {
