@@ -55,7 +55,7 @@ async fn an_item_and_a_job_get_different_gpus_and_wait_for_each_other() {
     models.insert(&0, &1).await.unwrap();
     assert_eq!(gpus_of(0).await, "0");
     let output = Job::new("2").env("QUORATE_DEVICES_GPU", "0").output(&pool).await.unwrap();
-    assert_eq!(output.stdout, b"QUORATE_DEVICES_GPU=1,2");
+    assert_eq!(output.stdout, b"CUDA_VISIBLE_DEVICES=1,2QUORATE_DEVICES_GPU=1,2");
     for gpus in ["3", "4"] {
         let error = Job::new(gpus).start_timeout(SECOND).output(&pool).await.unwrap_err();
         assert!(error.to_string().contains("1 had too little gpu"), "{error}");

@@ -56,7 +56,9 @@ def run(network: Network) -> None:
     shared = {"QUORATE_SEEDS": seeds, "QUORATE_SECRET": secrets.token_hex(32)}
     services = [Service(machine, shared) for machine in machines]
     for service in services:
-        check("READY=1" not in service.says("STATUS="), "a seed to wait until the cluster is founded")
+        check(
+            "READY=1" not in service.says("STATUS="), "a seed to wait until the cluster is founded"
+        )
     variables = [f"{name}={value}" for name, value in shared.items()]
     found = ("env", *variables, "/usr/local/bin/sharded", "found", f"{machines[0].address}:7400")
     eventually(lambda: check(machines[0].run(*found).ok, "the seeds to found the cluster"))
