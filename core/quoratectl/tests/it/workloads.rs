@@ -22,7 +22,7 @@ async fn the_log_of_a_workload_on_another_instance_is_read_and_followed() {
     let go = cluster.path("go");
     let wait = format!("[ -e {} ] || [ ! -d {} ]", go.display(), cluster.path("").display());
     let script = format!("echo begun; until {wait}; do /bin/sleep 0.05; done; echo done");
-    let report = Workload::batch("report", Job::new("/bin/sh").args(["-c", &script]));
+    let report = Workload::batch("report", Job::new("/bin/sh").args(["-c", &script]).unconfined());
     seed.workloads().await.unwrap().apply(&report).await.unwrap();
 
     cluster.until("workloads report", 0, "healthy").await;

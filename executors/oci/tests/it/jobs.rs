@@ -8,6 +8,7 @@ use quorate_executor::procfs::{Process, descendants};
 use quorate_executor::{Job, Pull, SharedExecutor, TaskConfig};
 use quorate_test_support::{Need, eventually, installed, netns, require};
 use rustix::process::Signal;
+use std::io::Write;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use tempfile::TempDir;
 
@@ -64,7 +65,8 @@ async fn calls_out_and_is_called(has_route: bool, hosts: &[&str]) {
         let has_said =
             |text| std::fs::read_to_string(&task.log_path).is_ok_and(|log| log.contains(text));
         eventually("it listens", async || has_said("port 8000")).await;
-        let _client = TcpStream::connect(address).unwrap();
+        let mut client = TcpStream::connect(address).unwrap();
+        client.write_all(b"request").unwrap();
         eventually("it is called", async || has_said("called")).await;
 
         // The port is free also if nothing is left to stop pasta.
