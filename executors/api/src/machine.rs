@@ -24,23 +24,24 @@ pub fn usable_memory() -> Option<i64> {
 
 /// The lowest memory limit of all cgroups that contain a process, for cgroup v1 and v2.
 fn limit(root: &Path, groups: &str) -> Option<i64> {
-    let limits = groups.lines().flat_map(|line| {
+    let mut files = Vec::new();
+    for line in groups.lines() {
         let mut fields = line.splitn(3, ':').skip(1);
         let (controllers, group) =
             (fields.next().unwrap_or_default(), fields.next().unwrap_or("/"));
-        let (hierarchy, file) = match controllers {
-            "" => (root.to_owned(), "memory.max"),
-            _ => (root.join("memory"), "memory.limit_in_bytes"),
+        let (hierarchy, file) = if controllers.is_empty() {
+            (root.to_owned(), "memory.max")
+        } else if controllers.split(',').any(|name| name == "memory") {
+            (root.join("memory"), "memory.limit_in_bytes")
+        } else {
+            continue;
         };
-        let counts = controllers.is_empty() || controllers.split(',').any(|name| name == "memory");
         // In a container, the path of the cgroup may not exist, because the container sees its own
         // cgroup as the root.
-        let group = Path::new(group.trim_start_matches('/')).ancestors().filter(|_| counts);
-        let read =
-            group.filter_map(|group| fs::read_to_string(hierarchy.join(group).join(file)).ok());
-        read.filter_map(|text| text.trim().parse::<i64>().ok()).collect::<Vec<_>>()
-    });
-    limits.min()
+        let ancestors = Path::new(group.trim_start_matches('/')).ancestors();
+        files.extend(ancestors.map(|group| hierarchy.join(group).join(file)));
+    }
+    files.iter().filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok()).min()
 }
 
 #[cfg(test)]

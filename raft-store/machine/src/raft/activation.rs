@@ -69,7 +69,8 @@ async fn step(
     let counted = counted(member.id(), &members, &instances);
     let (mut txn, mut raised) = plan(&versions, &counted, &instances, None);
     let is_due = raised.contains_key(cluster_version::NAME);
-    let awaited_until = old_instances.update(&instances.kvs, clock.now()).filter(|_| is_due);
+    let restarts_until = old_instances.update(&instances.kvs, clock.now());
+    let awaited_until = if is_due { restarts_until } else { None };
     let is_held = is_due && awaited_until.is_none() && gate.holds_back().await?;
     if is_held || awaited_until.is_some() {
         (txn, raised) = plan(&versions, &counted, &instances, Some(cluster_version::NAME));
