@@ -7,7 +7,7 @@
 //! | [`tagged`] | commands, answers, values of a machine's map | the same after a tag, where JSON may stand as well |
 //! | [`json`] | Kubernetes' objects, and values of maps | JSON |
 //!
-//! Invariant: a value is read back as it was written, or refused.
+//! Invariant: a value that is stored is read back as it was written, or refused.
 //!
 //! ```
 //! use quorate_codec::key;
@@ -29,6 +29,7 @@ mod canonical;
 mod error;
 pub mod json;
 pub mod key;
+mod message;
 mod rewrite;
 mod scan;
 #[doc(hidden)]

@@ -4,7 +4,7 @@
 //! flattened fields and internally tagged enums.
 
 use crate::Error;
-use crate::canonical::Canonical;
+use crate::canonical::{Canonical, Observer};
 use crate::json::{self, Tape};
 use crate::rewrite::Rewrite;
 use rmp::decode::MessageLen;
@@ -93,7 +93,7 @@ pub(crate) fn with_header<T: Serialize + DeserializeOwned>(
     let encode = |mode| {
         let mut bytes = Vec::with_capacity(128);
         bytes.extend_from_slice(header);
-        write(&mut bytes, value, mode)?;
+        write(&mut bytes, value, mode, ())?;
         check_depth(&bytes[header.len()..])?;
         let read: T = decode(&bytes[header.len()..]).map_err(Error::on_read_back)?;
         let written = written.as_ref().map_err(|error| convert(error.clone()))?;
@@ -105,15 +105,28 @@ pub(crate) fn with_header<T: Serialize + DeserializeOwned>(
 
 /// Encodes a value that has just been decoded, without reading it back.
 pub(crate) fn to_vec_unchecked<T: Serialize>(value: &T) -> Result<Vec<u8>, Error> {
+    to_vec_observed(value, ())
+}
+
+/// Encodes a value in one pass, and checks nothing.
+pub(crate) fn to_vec_observed<T: Serialize>(
+    value: &T,
+    observer: impl Observer,
+) -> Result<Vec<u8>, Error> {
     let mut bytes = Vec::with_capacity(128);
-    write(&mut bytes, value, BytesMode::ForceIterables)?;
+    write(&mut bytes, value, BytesMode::ForceIterables, observer)?;
     Ok(bytes)
 }
 
-fn write<T: Serialize>(bytes: &mut Vec<u8>, value: &T, mode: BytesMode) -> Result<(), Error> {
+fn write<T: Serialize>(
+    bytes: &mut Vec<u8>,
+    value: &T,
+    mode: BytesMode,
+    observer: impl Observer,
+) -> Result<(), Error> {
     let mut serializer =
         Serializer::new(bytes).with_struct_map().with_human_readable().with_bytes(mode);
-    Canonical(value).serialize(&mut serializer).map_err(Error::encode)
+    Canonical(value, observer).serialize(&mut serializer).map_err(Error::encode)
 }
 
 /// The decoder has a limit of its own, which does not count variants.

@@ -218,8 +218,8 @@ pub(super) fn decode_answer<A: DeserializeOwned>(answer: &[u8]) -> Result<A, Cal
 }
 
 fn encode<T: Serialize + DeserializeOwned>(value: &T) -> Result<Bytes, String> {
-    let bytes =
-        quorate_codec::to_vec(value).map_err(|error| format!("cannot be encoded: {error}"))?;
+    let bytes = quorate_codec::unstable::to_message(value)
+        .map_err(|error| format!("cannot be encoded: {error}"))?;
     if bytes.len() > MAX_MESSAGE_BYTES {
         return Err(format!("has {} bytes, the limit is {MAX_MESSAGE_BYTES}", bytes.len()));
     }
