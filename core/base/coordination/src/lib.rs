@@ -44,6 +44,7 @@ mod range_watcher;
 #[doc(hidden)]
 pub mod retry;
 mod session;
+mod turns;
 #[doc(hidden)]
 pub mod unstable;
 

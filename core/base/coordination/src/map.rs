@@ -3,6 +3,7 @@
 use crate::Error;
 use crate::range_watcher::{Changes, RangeWatcher};
 use crate::retry::{commit, retry};
+use crate::turns::Turns;
 use futures::stream::{self, BoxStream, StreamExt};
 use quorate_store::{
     Compare, Consistency, EventKind, KeyRange, KeyValue, Op, OpResponse, RangeRequest, SharedStore,
@@ -23,6 +24,7 @@ pub struct Map<V> {
     store: SharedStore,
     prefix: Arc<str>,
     consistency: Consistency,
+    turns: Turns,
     value: PhantomData<fn(V) -> V>,
 }
 
@@ -61,8 +63,16 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
             store,
             prefix: prefix.into(),
             consistency: Consistency::Linearizable,
+            turns: Turns::default(),
             value: PhantomData,
         }
+    }
+
+    /// Lets its updates take turns with those of other maps on the same store.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sharing_turns(self, turns: Turns) -> Self {
+        Self { turns, ..self }
     }
 
     /// The same map with etcd's *serializable* reads: `get`, `get_many` and `list` are answered from this member's own
@@ -140,6 +150,7 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
 
     /// Replaces a value atomically with what `change` makes of it, and returns that; `None` stands
     /// for a key that does not exist. `change` is called again whenever another writer came first.
+    /// The updates of one key on the same instance take turns.
     ///
     /// # Errors
     /// As [`Map::get`] and [`Map::insert`].
@@ -150,6 +161,8 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
     ) -> Result<Option<V>, Error> {
         // A stale read would fail the comparison again and again.
         let latest = Self { consistency: Consistency::Linearizable, ..self.clone() };
+        let full_key = format!("{}{key}", self.prefix);
+        let _turn = self.turns.take(&full_key).await;
         loop {
             let found = latest.get(key).await?;
             let expected = found.as_ref().map_or(Revision::NONE, |entry| entry.revision);
@@ -264,7 +277,7 @@ impl<V: Serialize + DeserializeOwned + Send + 'static> Map<V> {
 impl<V> Clone for Map<V> {
     fn clone(&self) -> Self {
         let (store, prefix) = (Arc::clone(&self.store), Arc::clone(&self.prefix));
-        Self { store, prefix, ..*self }
+        Self { store, prefix, turns: self.turns.clone(), ..*self }
     }
 }
 

@@ -2,3 +2,4 @@
 
 pub use crate::carried::{FenceSource, TaskFence};
 pub use crate::presence::Presence;
+pub use crate::turns::Turns;
