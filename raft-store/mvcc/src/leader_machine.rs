@@ -231,13 +231,9 @@ impl LeaderView<'_> {
         let mut scan = self.applied.index.scan(&span, LATEST);
         scan.descending = descending;
         let mut result = Ok(());
-        scan.visit_with_values(|key, head, kept| {
-            let value = if kept.is_empty() {
-                self.applied.in_history(head).map(|kv| kv.value)
-            } else {
-                Ok(Bytes::copy_from_slice(kept))
-            };
-            result = value.map(|value| found.push((Bytes::copy_from_slice(key), value)));
+        scan.visit(|next| {
+            let value = self.applied.value_of(&next);
+            result = value.map(|value| found.push((next.key.to_vec().into(), value)));
             result.is_ok() && found.len() < limit
         });
         result

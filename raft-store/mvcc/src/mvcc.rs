@@ -28,7 +28,7 @@ use crate::replay::ReplayGuard;
 use crate::space::Space;
 use crate::version::refused_version_limit;
 use crate::watch::Ring;
-use crate::{Alarm, Applied, Error, Options, StoredLease, db, page, read};
+use crate::{Alarm, Applied, Error, Installation, Options, StoredLease, db, page, read};
 use bytes::Bytes;
 use quorate_auth::{AuthState, TokenSink};
 use quorate_seams::bug;
@@ -55,6 +55,7 @@ pub struct Mvcc {
     writer: Mutex<()>,
     now: RwLock<Arc<Published>>,
     durable: Mutex<Option<LogIndex>>,
+    installation: Mutex<Option<Installation>>,
     replay: ReplayGuard,
     ring: Arc<Ring>,
     leases: LeaseFeed,
@@ -81,7 +82,7 @@ impl Mvcc {
         let view = db.view();
         let (meta, identity) = (Meta::load(&*view)?, identify(&*view, options.cluster)?);
         let auth = auth::load(&*view)?;
-        let index = Index::load(&*view)?;
+        let index = Index::load(&*view, drop)?;
         let view = match migration::batch(&*view, &meta, index.record())? {
             // Not flushed: if this start fails, the release that has written the state can go on.
             Some(batch) => db.write(&batch).map(|()| db.view())?,
@@ -102,6 +103,7 @@ impl Mvcc {
             // A database opens in its last flushed state, so what it has applied is durable.
             durable: Mutex::new(meta.applied.index),
             now: RwLock::new(Arc::new(Published { view, index, meta, epoch: 0 })),
+            installation: Mutex::default(),
             replay: ReplayGuard::default(),
             ring: Arc::new(ring),
             leases: LeaseFeed::default(),
@@ -433,6 +435,20 @@ impl Mvcc {
     /// # Errors
     /// The directory is no checkpoint of this format and cluster; the old state stays.
     pub fn install(&self, dir: &Path) -> Result<Applied, Error> {
+        *self.installation.lock() = Some(Installation::default());
+        let installed = self.replace(dir);
+        *self.installation.lock() = None;
+        installed
+    }
+
+    /// How far [`Mvcc::install`] has come, while it runs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn installation(&self) -> Option<Installation> {
+        *self.installation.lock()
+    }
+
+    fn replace(&self, dir: &Path) -> Result<Applied, Error> {
         let (mut newest, _writer) = (self.newest(), self.writer.lock());
         let mut installed = Meta::default();
         let mut identity = db::Batch::default();
@@ -445,7 +461,8 @@ impl Mvcc {
             identity = identify(view, self.options.cluster)?;
             installed = Meta::load(view)?;
             auth = auth::load(view)?;
-            (index, leases) = (Index::load(view)?, CachedView::leases_of(view)?);
+            index = Index::load(view, |progress| *self.installation.lock() = Some(progress))?;
+            leases = CachedView::leases_of(view)?;
             migration = migration::batch(view, &installed, index.record())?;
             Ok(())
         })?;

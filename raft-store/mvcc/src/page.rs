@@ -15,11 +15,11 @@ pub(crate) fn page(
     revision: Revision,
 ) -> Result<RangeResponse, Error> {
     let (mut found, mut size, mut more) = (Vec::new(), 0, false);
-    keyspace.index.scan(&request.range, at.unwrap_or(revision)).visit(|key, head| {
+    keyspace.index.scan(&request.range, at.unwrap_or(revision)).visit(|next| {
         more = request.limit > 0 && (found.len() >= request.limit || size >= PAGE_BYTES);
         if !more {
-            size += bytes(&(key, head), request.keys_only);
-            found.push((key, head));
+            size += bytes(&next, request.keys_only);
+            found.push(next);
         }
         !more
     });

@@ -6,7 +6,7 @@
 use crate::Error;
 use crate::db::meta::Meta;
 use crate::db::{Family, View};
-use crate::index::{Index, Scan};
+use crate::index::{Found, Index, Scan};
 use crate::layout::{Head, damaged, decode_kv, put_key};
 use bytes::Bytes;
 use quorate_seams::bug;
@@ -25,9 +25,6 @@ pub(crate) struct Keyspace<'a> {
     pub(crate) view: &'a dyn View,
     pub(crate) index: &'a Index,
 }
-
-/// A key with the change that is read.
-pub(crate) type Found<'a> = (&'a [u8], Head);
 
 /// Determines the revision to read; `None` for the current one.
 ///
@@ -78,20 +75,25 @@ impl Keyspace<'_> {
 
     /// The key-value pair that a put has written.
     pub(crate) fn key_value(self, key: &[u8], head: Head) -> Result<KeyValue, Error> {
-        self.in_index(key, head).map_or_else(|| self.in_history(head), Ok)
+        self.complete(&self.index.found(key, head))
+    }
+
+    /// The key-value pair of a key that a scan has found.
+    pub(crate) fn complete(self, found: &Found<'_>) -> Result<KeyValue, Error> {
+        found.value.map_or_else(|| self.in_history(found.head), |value| Ok(found.with_value(value)))
     }
 
     /// The value that a put has written.
     pub(crate) fn value(self, key: &[u8], head: Head) -> Result<Bytes, Error> {
-        match self.index.value(key, head) {
-            Some(value) => Ok(Bytes::copy_from_slice(value)),
-            None => Ok(self.in_history(head)?.value),
-        }
+        self.value_of(&self.index.found(key, head))
     }
 
-    fn in_index(self, key: &[u8], head: Head) -> Option<KeyValue> {
-        let value = self.index.value(key, head)?;
-        Some(head.copy_key_value(key, value))
+    /// The value of a key that a scan has found.
+    pub(crate) fn value_of(self, found: &Found<'_>) -> Result<Bytes, Error> {
+        match found.value {
+            Some(value) => Ok(Bytes::copy_from_slice(value)),
+            None => Ok(self.in_history(found.head)?.value),
+        }
     }
 
     /// As [`Keyspace::key_value`], for a value that the index does not have.
@@ -106,18 +108,14 @@ impl Keyspace<'_> {
         keys_only: bool,
     ) -> Result<Vec<KeyValue>, Error> {
         // The keys of locks and elections often have no value.
-        if keys_only || found.iter().all(|(_, head)| head.value_bytes == 0) {
-            let alone =
-                |(key, head): &Found<'_>| head.key_value(Bytes::copy_from_slice(key), Bytes::new());
+        if keys_only || found.iter().all(|it| it.head.value_bytes == 0) {
+            let alone = |it: &Found<'_>| it.head.key_value(it.key.to_vec().into(), Bytes::new());
             return Ok(found.iter().map(alone).collect());
         }
-        if let [(key, head)] = found {
-            return Ok(vec![self.key_value(key, *head)?]);
+        if found.len() == 1 || found.iter().all(|it| it.value.is_some()) {
+            return found.iter().map(|it| self.complete(it)).collect();
         }
-        if let Some(kvs) = found.iter().map(|(key, head)| self.in_index(key, *head)).collect() {
-            return Ok(kvs);
-        }
-        let keys: Vec<_> = found.iter().map(|(_, head)| put_key(head.change)).collect();
+        let keys: Vec<_> = found.iter().map(|it| put_key(it.head.change)).collect();
         let keys: Vec<&[u8]> = keys.iter().map(|key| &key[..]).collect();
         let mut kvs = Vec::with_capacity(keys.len());
         for (key, value) in keys.iter().zip(self.view.values(Family::Rev, &keys)?) {
@@ -145,7 +143,7 @@ impl Keyspace<'_> {
 }
 
 /// Bytes that a key takes in an answer.
-pub(crate) fn bytes((key, head): &Found<'_>, keys_only: bool) -> usize {
+pub(crate) fn bytes(Found { key, head, .. }: &Found<'_>, keys_only: bool) -> usize {
     key.len() + if keys_only { 0 } else { head.value_bytes as usize }
 }
 
@@ -168,7 +166,7 @@ fn select<'a>(scan: &mut Scan<'a>, request: &RangeRequest) -> (Vec<Found<'a>>, u
         return (Vec::new(), scan.count(), false);
     }
     let Sort { target, descending } = request.sort.unwrap_or_default();
-    let rank = |(_, head): &Found<'_>| match target {
+    let rank = |Found { head, .. }: &Found<'_>| match target {
         SortTarget::Version => head.version,
         SortTarget::CreateRevision => head.created.0,
         SortTarget::ModRevision => head.change.main.0,
@@ -186,10 +184,10 @@ fn select<'a>(scan: &mut Scan<'a>, request: &RangeRequest) -> (Vec<Found<'a>>, u
     scan.descending = descending && target == SortTarget::Key;
     scan.changed_from = filter.min_mod.max(filter.min_create);
     let (admits_all, mut admitted) = (filter == RevisionFilter::default(), 0);
-    scan.visit(|key, head| {
-        if admits_all || filter.admits(&head.key_value(Bytes::new(), Bytes::new())) {
+    scan.visit(|found| {
+        if admits_all || filter.admits(&found.head.key_value(Bytes::new(), Bytes::new())) {
             admitted += 1;
-            first.push((key, head));
+            first.push(found);
         }
         target != SortTarget::Key || admitted <= limit
     });

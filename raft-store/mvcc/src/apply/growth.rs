@@ -43,8 +43,8 @@ impl Growth {
                 ChosenOp::Range(_) => {}
                 ChosenOp::Put(put) => self.put(index, put),
                 ChosenOp::Txn(nested) => self.all(index, nested),
-                ChosenOp::Delete { range, .. } => index.scan(range, LATEST).visit(|key, head| {
-                    self.removed += head.size(key);
+                ChosenOp::Delete { range, .. } => index.scan(range, LATEST).visit(|found| {
+                    self.removed += crate::read::bytes(&found, false) as u64;
                     true
                 }),
             }

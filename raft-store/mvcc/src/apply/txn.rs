@@ -4,8 +4,8 @@
 use super::Machine;
 use super::write::Writer;
 use crate::db::{Family, View};
-use crate::index::LATEST;
-use crate::layout::{Head, lease_key};
+use crate::index::{Found, LATEST};
+use crate::layout::lease_key;
 use crate::read::Keyspace;
 use crate::{Error, Outcome, Reply, read};
 use bytes::Bytes;
@@ -171,8 +171,8 @@ fn delete(
     prev_kv: bool,
 ) -> Result<OpResponse, Error> {
     let mut found = Vec::new();
-    writer.keyspace().index.scan(range, LATEST).visit(|key, head| {
-        found.push((Bytes::copy_from_slice(key), head));
+    writer.keyspace().index.scan(range, LATEST).visit(|next| {
+        found.push((Bytes::from(next.key.to_vec()), next.head));
         true
     });
     let deleted = u64::try_from(found.len()).unwrap_or(u64::MAX);
@@ -198,21 +198,20 @@ fn unknown(op: &Op) -> Error {
 
 fn holds(state: Keyspace<'_>, compare: &Compare) -> Result<bool, Error> {
     let (decisive, mut last) = (bug("mvcc-compares-any-instead-of-all"), None);
-    state.index.scan(&compare.range, LATEST).visit(|key, head| {
-        last.insert(matches(state, key, head, compare))
-            .as_ref()
-            .is_ok_and(|holds| *holds != decisive)
+    state.index.scan(&compare.range, LATEST).visit(|found| {
+        last.insert(matches(state, &found, compare)).as_ref().is_ok_and(|holds| *holds != decisive)
     });
     let by_value = matches!(compare.target, CompareTarget::Value(_));
-    last.unwrap_or_else(|| Ok(!by_value && matches(state, b"", Head::default(), compare)?))
+    last.unwrap_or_else(|| Ok(!by_value && matches(state, &Found::default(), compare)?))
 }
 
-fn matches(state: Keyspace<'_>, key: &[u8], head: Head, compare: &Compare) -> Result<bool, Error> {
+fn matches(state: Keyspace<'_>, found: &Found<'_>, compare: &Compare) -> Result<bool, Error> {
+    let head = found.head;
     let order = match &compare.target {
         CompareTarget::Version(version) => head.version.cmp(version),
         CompareTarget::CreateRevision(revision) => head.created.cmp(revision),
         CompareTarget::ModRevision(revision) => head.change.main.cmp(revision),
-        CompareTarget::Value(value) => state.value(key, head)?.cmp(value),
+        CompareTarget::Value(value) => state.value_of(found)?.cmp(value),
         CompareTarget::Lease(lease) => head.lease.cmp(lease),
     };
     Ok(match compare.op {

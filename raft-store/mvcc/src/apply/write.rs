@@ -103,8 +103,10 @@ impl<'m, 'a> Writer<'m, 'a> {
         self.outdate(found.iter().map(|(key, head)| head.size(key)).sum());
         let mut prev_kvs = Vec::new();
         if asked || self.machine.watched {
-            let found: Vec<_> = found.iter().map(|(key, head)| (&key[..], *head)).collect();
-            prev_kvs = self.keyspace().key_values(&found, false)?;
+            let keyspace = self.keyspace();
+            let found: Vec<_> =
+                found.iter().map(|(key, head)| keyspace.index.found(key, *head)).collect();
+            prev_kvs = keyspace.key_values(&found, false)?;
         }
         if self.machine.watched {
             for prev_kv in &prev_kvs {

@@ -1,55 +1,80 @@
-//! The sorted keys of one node.
+//! The sorted keys of one node. The prefix that they share is stored once.
 //!
 //! In a large tree, most of a search is spent waiting for memory. So it compares abbreviated keys,
-//! which lie side by side, and reads whole keys only to break a tie.
+//! which lie side by side, and reads the rest of a key only to break a tie.
 
 use super::packed::{Packed, SLOTS};
 use std::cmp::Ordering;
 
+/// A key in the two parts in which a node holds it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct SplitKey<'a> {
+    pub(crate) prefix: &'a [u8],
+    pub(crate) suffix: &'a [u8],
+}
+
+impl<'a> From<&'a [u8]> for SplitKey<'a> {
+    fn from(key: &'a [u8]) -> Self {
+        Self { prefix: &[], suffix: key }
+    }
+}
+
+impl<'a> SplitKey<'a> {
+    pub(crate) fn len(self) -> usize {
+        self.prefix.len() + self.suffix.len()
+    }
+
+    pub(crate) fn to_vec(self) -> Vec<u8> {
+        [self.prefix, self.suffix].concat()
+    }
+
+    /// The key without so many of its first bytes.
+    fn after(self, count: usize) -> [&'a [u8]; 2] {
+        let of_prefix = count.min(self.prefix.len());
+        [&self.prefix[of_prefix..], &self.suffix[count - of_prefix..]]
+    }
+}
+
 #[derive(Clone, Default)]
 pub(super) struct Keys {
+    /// Its header is the prefix, and its strings are the suffixes.
     packed: Packed,
     len: usize,
-    /// The length of the prefix that all keys share.
-    prefix_len: usize,
-    /// The first bytes of each key after that prefix.
+    /// The first bytes of each suffix.
     abbreviated: [u32; SLOTS],
 }
 
 impl Keys {
-    pub(super) fn of<'a>(keys: impl Iterator<Item = &'a [u8]> + Clone) -> Self {
-        Self::new(Packed::of(keys.clone()), keys.count())
-    }
-
-    fn new(packed: Packed, len: usize) -> Self {
-        let last = packed.get(len.saturating_sub(1));
-        let prefix_len = packed.get(0).iter().zip(last).take_while(|(a, b)| a == b).count();
-        let mut abbreviated = [0; SLOTS];
-        for (at, slot) in abbreviated[..len].iter_mut().enumerate() {
-            *slot = abbreviate(&packed.get(at)[prefix_len..]);
-        }
-        Self { packed, len, prefix_len, abbreviated }
+    pub(super) fn of<'a>(keys: impl Iterator<Item = SplitKey<'a>> + Clone) -> Self {
+        let mut prefix = keys.clone().next().unwrap_or_default().to_vec();
+        let last = keys.clone().last().unwrap_or_default();
+        let last = last.prefix.iter().chain(last.suffix);
+        prefix.truncate(prefix.iter().zip(last).take_while(|(a, b)| a == b).count());
+        let packed = Packed::of(&prefix, keys.clone().map(|key| key.after(prefix.len())));
+        let abbreviated = std::array::from_fn(|at| abbreviate(packed.get(at)));
+        Self { packed, len: keys.count(), abbreviated }
     }
 
     pub(super) fn len(&self) -> usize {
         self.len
     }
 
+    /// The bytes of all keys, each with its prefix.
     pub(super) fn bytes(&self) -> usize {
-        self.packed.bytes().len()
+        self.packed.string_bytes() + self.len * self.packed.header().len()
     }
 
-    pub(super) fn get(&self, at: usize) -> &[u8] {
-        self.packed.get(at)
+    pub(super) fn get(&self, at: usize) -> SplitKey<'_> {
+        SplitKey { prefix: self.packed.header(), suffix: self.packed.get(at) }
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &[u8]> + Clone {
+    pub(super) fn iter(&self) -> impl Iterator<Item = SplitKey<'_>> + Clone {
         (0..self.len).map(|at| self.get(at))
     }
 
     /// As [`slice::binary_search`].
     pub(super) fn search(&self, key: &[u8]) -> Result<usize, usize> {
-        let prefix = &self.packed.bytes()[..self.prefix_len];
+        let prefix = self.packed.header();
         let Some(rest) = key.strip_prefix(prefix) else {
             return Err(if key < prefix { 0 } else { self.len });
         };
@@ -59,7 +84,7 @@ impl Keys {
         let mut high = abbreviated.iter().filter(|it| **it <= wanted).count();
         while low < high {
             let middle = low.midpoint(high);
-            match self.get(middle)[self.prefix_len..].cmp(rest) {
+            match self.packed.get(middle).cmp(rest) {
                 Ordering::Less => low = middle + 1,
                 Ordering::Equal => return Ok(middle),
                 Ordering::Greater => high = middle,
@@ -80,7 +105,13 @@ impl Keys {
 
     /// A copy with one more key.
     pub(super) fn with(&self, at: usize, key: &[u8]) -> Self {
-        Self::new(self.packed.with(at, key), self.len + 1)
+        let Some(suffix) = key.strip_prefix(self.packed.header()) else {
+            return Self::of(self.iter().take(at).chain([key.into()]).chain(self.iter().skip(at)));
+        };
+        let mut abbreviated = self.abbreviated;
+        abbreviated.copy_within(at..self.len, at + 1);
+        abbreviated[at] = abbreviate(suffix);
+        Self { packed: self.packed.with(at, suffix), len: self.len + 1, abbreviated }
     }
 }
 
@@ -106,7 +137,8 @@ mod tests {
             sorted in btree_set(key(), 0..=SLOTS), others in vec(key(), 20)
         ) {
             let sorted = Vec::from_iter(sorted);
-            let keys = Keys::of(sorted.iter().map(Vec::as_slice));
+            let keys = Keys::of(sorted.iter().map(|key| key[..].into()));
+            prop_assert!(keys.iter().map(SplitKey::to_vec).eq(sorted.clone()));
             for key in sorted.iter().chain(&others) {
                 prop_assert_eq!(keys.search(key), sorted.binary_search(key));
             }

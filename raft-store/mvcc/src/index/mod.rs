@@ -17,12 +17,12 @@ mod tree;
 mod values;
 mod versions;
 
-pub(crate) use scan::Scan;
+pub(crate) use scan::{Found, Scan};
 
-use crate::Error;
 use crate::db::meta::IndexRecord;
 use crate::db::{Family, Step, View};
 use crate::layout::{Head, decode_change};
+use crate::{Error, Installation};
 use quorate_store::KeyRange;
 use quorate_types::Revision;
 use totals::Totals;
@@ -46,15 +46,19 @@ pub(crate) struct Index {
 }
 
 impl Index {
-    /// Reads the whole history.
-    pub(crate) fn load(view: &dyn View) -> Result<Self, Error> {
-        let mut index = Self::default();
+    /// Reads the whole history, and reports the progress after each change.
+    pub(crate) fn load(view: &dyn View, report: impl Fn(Installation)) -> Result<Self, Error> {
+        let record = IndexRecord::load(view)?;
+        let total_keys = record.as_ref().map_or(0, |record| record.keys);
+        let (mut index, mut changes) = (Self::default(), 0);
         view.scan_once(Family::Rev, &[], None, &mut |position, stored| {
             let (key, head, value) = decode_change(position, stored)?;
             index.push(key, head, value);
+            changes += 1;
+            report(Installation { changes, keys: index.tree.summary.live, total_keys });
             Ok(Step::Next)
         })?;
-        index.exempt(IndexRecord::load(view)?);
+        index.exempt(record);
         Ok(index)
     }
 
@@ -98,6 +102,11 @@ impl Index {
             return None;
         }
         self.get_with_value(key).filter(|(last, _)| *last == head)?.1
+    }
+
+    /// A change of a key, as a scan would find it.
+    pub(crate) fn found<'a>(&'a self, key: &'a [u8], head: Head) -> Found<'a> {
+        Found { key: key.into(), head, value: self.value(key, head) }
     }
 
     /// As [`Index::get`], with the value unless only the database has it.
@@ -155,6 +164,7 @@ impl Index {
     ) {
         let before = self.tree.clone();
         self.tree.sweep(compacted, most, &mut |key, head| {
+            let key = &key.to_vec();
             let ends_key = head.tombstone && before.find(key).is_some_and(|it| it.last() == head);
             self.totals.remove(key, ends_key);
             removed(key, head);

@@ -8,27 +8,39 @@ use std::sync::Arc;
 /// A node has one key too many just before it is split.
 pub(super) const SLOTS: usize = MAX_KEYS + 1;
 
-/// [`SLOTS`] byte strings. Those that are not in use are empty.
+/// A header, and [`SLOTS`] byte strings. The strings that are not in use are empty.
 #[derive(Clone, Default)]
 pub(super) struct Packed {
     /// Most copies of a node keep them.
     bytes: Arc<[u8]>,
+    /// Where the header ends in `bytes`.
+    start: u32,
     /// Where each string ends in `bytes`.
     ends: [u32; SLOTS],
 }
 
 impl Packed {
-    pub(super) fn of<'a>(mut strings: impl Iterator<Item = &'a [u8]> + Clone) -> Self {
-        let mut bytes = Vec::with_capacity(strings.clone().map(<[u8]>::len).sum());
+    /// Each string is given in parts.
+    pub(super) fn of<'a, const PARTS: usize>(
+        header: &[u8],
+        mut strings: impl Iterator<Item = [&'a [u8]; PARTS]> + Clone,
+    ) -> Self {
+        let string_bytes: usize = strings.clone().flatten().map(<[u8]>::len).sum();
+        let mut bytes = Vec::with_capacity(header.len() + string_bytes);
+        bytes.extend_from_slice(header);
         let ends = std::array::from_fn(|_| {
-            bytes.extend_from_slice(strings.next().unwrap_or_default());
+            strings.next().into_iter().flatten().for_each(|part| bytes.extend_from_slice(part));
             length(&bytes)
         });
-        Self { bytes: bytes.into(), ends }
+        Self { bytes: bytes.into(), start: length(header), ends }
     }
 
-    pub(super) fn bytes(&self) -> &[u8] {
-        &self.bytes
+    pub(super) fn header(&self) -> &[u8] {
+        &self.bytes[..self.start as usize]
+    }
+
+    pub(super) fn string_bytes(&self) -> usize {
+        self.bytes.len() - self.start as usize
     }
 
     pub(super) fn get(&self, at: usize) -> &[u8] {
@@ -42,7 +54,7 @@ impl Packed {
         ends.copy_within(at..SLOTS - 1, at + 1);
         ends[at] = length(before);
         ends[at..].iter_mut().for_each(|end| *end += length(string));
-        Self { bytes: concat([before, string, after]), ends }
+        Self { bytes: concat([before, string, after]), start: self.start, ends }
     }
 
     pub(super) fn replace(&mut self, at: usize, string: &[u8]) {
@@ -56,7 +68,7 @@ impl Packed {
     }
 
     fn span(&self, at: usize) -> Range<usize> {
-        let start = at.checked_sub(1).map_or(0, |before| self.ends[before]);
+        let start = at.checked_sub(1).map_or(self.start, |before| self.ends[before]);
         start as usize..self.ends[at] as usize
     }
 }

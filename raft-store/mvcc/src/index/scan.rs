@@ -1,8 +1,11 @@
 //! Counting and visiting the keys of a range at a revision.
 
+use super::keys::SplitKey;
 use super::tree::{Items, Node, Tree};
+use super::versions::Versions;
 use crate::layout::Head;
-use quorate_store::KeyRange;
+use bytes::Bytes;
+use quorate_store::{KeyRange, KeyValue};
 use quorate_types::Revision;
 use std::cell::Cell;
 use std::ops::Range;
@@ -18,6 +21,30 @@ pub(crate) struct Scan<'a> {
     pub(crate) changed_from: Revision,
     /// How many more nodes and keys may be looked at. At zero, results are incomplete.
     pub(crate) steps: Cell<usize>,
+}
+
+/// A key with the change that is read.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Found<'a> {
+    pub(crate) key: SplitKey<'a>,
+    pub(crate) head: Head,
+    /// `None` if only the database has it.
+    pub(crate) value: Option<&'a [u8]>,
+}
+
+impl<'a> Found<'a> {
+    /// `slot` is the key's in the values of its leaf.
+    fn at(key: SplitKey<'a>, versions: &Versions, slot: &'a [u8], at: Revision) -> Option<Self> {
+        let head = versions.at(at)?;
+        let is_kept = !slot.is_empty() && head == versions.last();
+        Some(Self { key, head, value: is_kept.then_some(slot) })
+    }
+
+    /// A copy with this value, which shares one allocation with the key.
+    pub(crate) fn with_value(&self, value: &[u8]) -> KeyValue {
+        let mut both = Bytes::from([self.key.prefix, self.key.suffix, value].concat());
+        self.head.key_value(both.split_to(self.key.len()), both)
+    }
 }
 
 /// The bounds of a range; `None` where they lie outside of a subtree.
@@ -63,23 +90,14 @@ impl<'a> Scan<'a> {
     }
 
     /// Visits each key with its last change, while `visit` returns true.
-    pub(crate) fn visit(&self, mut visit: impl FnMut(&'a [u8], Head) -> bool) {
-        self.visit_with_values(|key, head, _| visit(key, head));
-    }
-
-    /// As [`Scan::visit`], with the value of the key's latest change, which is empty unless the index
-    /// has it.
-    pub(crate) fn visit_with_values(
-        &self,
-        mut visit: impl FnMut(&'a [u8], Head, &'a [u8]) -> bool,
-    ) {
+    pub(crate) fn visit(&self, mut visit: impl FnMut(Found<'a>) -> bool) {
         let bounds = match self.range {
             KeyRange::Key(key) => {
-                if let Some((versions, value)) = self.tree.find_with_value(key)
-                    && let Some(head) = versions.at(self.at)
+                if let Some((versions, slot)) = self.tree.find_with_value(key)
+                    && let Some(found) = Found::at(key[..].into(), versions, slot, self.at)
                     && !key.is_empty()
                 {
-                    visit(key, head, value);
+                    visit(found);
                 }
                 return;
             }
@@ -90,10 +108,10 @@ impl<'a> Scan<'a> {
     }
 
     /// The first keys, at most `limit`.
-    pub(crate) fn first(&self, limit: usize) -> Vec<(&'a [u8], Head)> {
+    pub(crate) fn first(&self, limit: usize) -> Vec<Found<'a>> {
         let mut found = Vec::new();
-        self.visit(|key, head| {
-            found.push((key, head));
+        self.visit(|next| {
+            found.push(next);
             found.len() < limit
         });
         found.truncate(limit);
@@ -133,7 +151,7 @@ impl<'a> Scan<'a> {
         &self,
         tree: &'a Tree,
         bounds: Bounds<'_>,
-        visit: &mut dyn FnMut(&'a [u8], Head, &'a [u8]) -> bool,
+        visit: &mut dyn FnMut(Found<'a>) -> bool,
     ) -> bool {
         if tree.summary.count(self.at) == Some(0) || tree.summary.last < self.changed_from {
             return true;
@@ -145,9 +163,8 @@ impl<'a> Scan<'a> {
                 self.visit_in(&children[at], bounds.of_child(at, &items), visit)
             }
             Items::Leaf(versions, values) => {
-                let head = versions[at].at(self.at);
-                self.step()
-                    && head.is_none_or(|head| visit(node.keys.get(at), head, values.get(at)))
+                let found = Found::at(node.keys.get(at), &versions[at], values.get(at), self.at);
+                self.step() && found.is_none_or(&mut *visit)
             }
         };
         let mut order = items.clone();

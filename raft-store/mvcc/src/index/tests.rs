@@ -89,15 +89,21 @@ impl Both {
         };
         let within = self.model.iter().filter(|(key, _)| range.contains(key));
         let mut expected: Vec<_> =
-            within.filter_map(|(key, heads)| Some((&key[..], live(heads, at)?))).collect();
+            within.filter_map(|(key, heads)| Some((key.clone(), live(heads, at)?))).collect();
         let mut scan = self.index.scan(&range, at);
         assert_eq!(scan.count(), expected.len() as u64);
-        assert!(scan.first(usize::MAX) == expected);
+        let all = |scan: &super::Scan<'_>| {
+            let found = scan.first(usize::MAX).into_iter().inspect(|it| {
+                assert_eq!(it.value, self.index.value(&it.key.to_vec(), it.head));
+            });
+            found.map(|it| (it.key.to_vec(), it.head)).collect::<Vec<_>>()
+        };
+        assert!(all(&scan) == expected);
         for (key, head) in &expected {
             assert!(self.index.value(key, *head).is_none_or(|kept| kept == value(head.change)));
         }
         (scan.descending, scan.changed_from) = (true, self.readable(random));
-        let mut found = scan.first(usize::MAX);
+        let mut found = all(&scan);
         found.reverse();
         for keys in [&mut found, &mut expected] {
             keys.retain(|(_, head)| head.change.main >= scan.changed_from);

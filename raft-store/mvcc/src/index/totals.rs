@@ -2,8 +2,8 @@
 
 use crate::layout::{Change, Head};
 
-/// Memory for a key with one change, besides the key's bytes: its place in a leaf, and its share of
-/// the nodes.
+/// The most memory for a key with one change, besides the key's bytes: its place in a leaf, and its
+/// share of the nodes.
 const KEY_BYTES: u64 = 128;
 /// Memory for each further change, in a vector that is two thirds full.
 const CHANGE_BYTES: u64 = 72;

@@ -5,7 +5,7 @@
 //! are the first keys of its children.
 
 use super::LATEST;
-use super::keys::Keys;
+use super::keys::{Keys, SplitKey};
 use super::values::Values;
 use super::versions::Versions;
 use crate::layout::Head;
@@ -156,7 +156,7 @@ impl Tree {
                     *keys = first_keys(children);
                 }
                 if let Some(right) = children[at].split() {
-                    *keys = keys.with(at + 1, right.node.keys.get(0));
+                    *keys = keys.with(at + 1, &right.node.keys.get(0).to_vec());
                     insert(children, at + 1, right);
                 }
                 pushed
@@ -167,23 +167,26 @@ impl Tree {
         (before, summary)
     }
 
-    /// Splits off the upper half if the node is too large.
+    /// Splits off the upper part if the node is too large.
     fn split(&mut self) -> Option<Self> {
         if fits(self.node.keys.len(), self.node.keys.bytes()) {
             return None;
         }
         let Node { keys, items } = Arc::make_mut(&mut self.node);
-        let half = keys.len() / 2;
+        // Keys that arrive in order would leave every leaf half empty.
+        let grows_at_end = matches!(items, Items::Leaf(versions, _)
+            if versions.last().is_some_and(|it| it.last().change.main == self.summary.last));
+        let kept = if grows_at_end { keys.len() - keys.len().div_ceil(7) } else { keys.len() / 2 };
         let upper = match items {
             Items::Leaf(versions, values) => {
-                let upper = Values::of((half..keys.len()).map(|at| values.get(at)));
-                *values = Values::of((0..half).map(|at| values.get(at)));
-                Items::Leaf(split_off(versions, half), upper)
+                let upper = Values::of((kept..keys.len()).map(|at| values.get(at)));
+                *values = Values::of((0..kept).map(|at| values.get(at)));
+                Items::Leaf(split_off(versions, kept), upper)
             }
-            Items::Inner(children) => Items::Inner(split_off(children, half)),
+            Items::Inner(children) => Items::Inner(split_off(children, kept)),
         };
-        let right = Self::new(Keys::of(keys.iter().skip(half)), upper);
-        *keys = Keys::of(keys.iter().take(half));
+        let right = Self::new(Keys::of(keys.iter().skip(kept)), upper);
+        *keys = Keys::of(keys.iter().take(kept));
         self.summary = items.summary();
         Some(right)
     }
@@ -193,7 +196,7 @@ impl Tree {
         &mut self,
         compacted: Revision,
         mut budget: usize,
-        removed: &mut dyn FnMut(&[u8], Head),
+        removed: &mut dyn FnMut(SplitKey<'_>, Head),
     ) {
         self.sweep_below(compacted, &mut budget, removed);
         while let Items::Inner(children) = &self.node.items
@@ -208,7 +211,7 @@ impl Tree {
         &mut self,
         compacted: Revision,
         budget: &mut usize,
-        removed: &mut dyn FnMut(&[u8], Head),
+        removed: &mut dyn FnMut(SplitKey<'_>, Head),
     ) -> bool {
         if *budget == 0 || self.summary.outdated >= compacted {
             return false;

@@ -28,7 +28,7 @@ pub(super) struct Values(Option<Packed>);
 impl Values {
     pub(super) fn of<'a>(values: impl Iterator<Item = &'a [u8]> + Clone) -> Self {
         let has_any = values.clone().any(|value| !value.is_empty());
-        Self(has_any.then(|| Packed::of(values)))
+        Self(has_any.then(|| Packed::of(&[], values.map(|value| [value]))))
     }
 
     pub(super) fn get(&self, at: usize) -> &[u8] {

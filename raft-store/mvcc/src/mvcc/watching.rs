@@ -11,6 +11,13 @@ use quorate_types::Revision;
 use std::sync::Arc;
 
 impl Mvcc {
+    /// Whether a change has woken a watcher since the last call.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_woken_watchers(&self) -> bool {
+        self.ring.has_woken_watchers()
+    }
+
     /// Watches a range. If the request is refused, the refusal, for example [`Refusal::Compacted`],
     /// is the only item of the stream.
     pub fn watch(self: &Arc<Self>, request: WatchRequest) -> WatchStream {

@@ -39,6 +39,8 @@ struct Recent {
     /// The same at the last call of [`Ring::evict_old`].
     old: Revision,
     watchers: Watchers,
+    /// Whether a change has woken a watcher since the last call of [`Ring::has_woken_watchers`].
+    has_woken: bool,
     /// The member is stopping; nothing more is published.
     closed: bool,
 }
@@ -71,6 +73,7 @@ impl Ring {
         debug_assert_eq!(first, recent.last.next(), "revisions are dense");
         recent.last = last;
         let wakers = recent.watchers.changed(&keys, Due { first, last });
+        recent.has_woken |= !wakers.is_empty();
         for (revision, events) in revisions {
             self.push(&mut recent.pages, Changes::new(revision, events));
         }
@@ -80,6 +83,10 @@ impl Ring {
             wake(wakers);
         }
         drop(evicted);
+    }
+
+    pub(crate) fn has_woken_watchers(&self) -> bool {
+        std::mem::take(&mut self.recent.lock().has_woken)
     }
 
     fn push(&self, pages: &mut Pages, changes: Changes) {
