@@ -69,7 +69,12 @@ impl DirLock {
         }
         let former = read(&file).split_once('\n').and_then(|(_, line)| Signature::parse(line));
         let pid = std::process::id().to_string();
-        file.set_len(0).and_then(|()| file.write_all_at(pid.as_bytes(), 0)).map_err(io)?;
+        file.set_len(0).map_err(io)?;
+        match file.write_all_at(pid.as_bytes(), 0) {
+            // The id is only for messages, and an instance without a vote can work on a full disk.
+            Err(error) if is_ours && error.kind() == ErrorKind::StorageFull => {}
+            written => written.map_err(io)?,
+        }
         Ok(Self { file: Some(file), former, is_signed: false })
     }
 

@@ -300,8 +300,27 @@ impl MemberStore {
     #[doc(hidden)]
     #[quorate_macros::boxed]
     pub async fn decline_leadership(&self) {
+        self.inner.consensus.stand_aside();
+        self.pass_leadership_on().await;
+    }
+
+    /// As [`Self::decline_leadership`], for a limited time.
+    #[doc(hidden)]
+    #[quorate_macros::boxed]
+    pub async fn decline_leadership_for(&self, time: Duration) {
+        self.inner.consensus.stand_aside_for(time);
+        self.pass_leadership_on().await;
+    }
+
+    /// How far this member has come with the snapshot that it installs, if it does.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn installation(&self) -> Option<quorate_mvcc::Installation> {
+        self.inner.state().ok()?.installation()
+    }
+
+    async fn pass_leadership_on(&self) {
         let consensus = &self.inner.consensus;
-        consensus.stand_aside();
         let silent = self.silent_followers();
         let is_voter = |id| {
             self.members().iter().any(|it| it.id == id && it.role == quorate_raft::Role::Voter)

@@ -159,6 +159,7 @@ impl Consensus {
             rollback: Arc::clone(&rollback),
             outages: Default::default(),
             candidacy: Default::default(),
+            forwarded: Default::default(),
             log,
             overdue: Default::default(),
             open_heartbeats: Default::default(),
@@ -182,7 +183,7 @@ impl Consensus {
             &backlog,
             Arc::clone(&linearizer),
             machines,
-            weak_state,
+            weak_state.clone(),
             random.clone(),
         );
         tasks.spawn(check_quorum(Arc::clone(&node), leadership.clone()).in_current_span());
@@ -191,6 +192,7 @@ impl Consensus {
             leadership: leadership.clone(),
             log: network.log.clone(),
             backlog: Arc::clone(&backlog),
+            state: weak_state,
             applied,
         });
         tasks.spawn(monitor.run().in_current_span());

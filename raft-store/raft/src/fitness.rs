@@ -22,6 +22,8 @@ pub(crate) struct Report {
     pub(crate) is_clock_off: bool,
     /// Whether it is unfit, or has lately failed as a leader.
     pub(crate) stands_aside: bool,
+    /// Whether none of its watchers has had an event lately: see [`crate::network::commit_delay`].
+    pub(crate) has_idle_watchers: bool,
     /// For how long it has run.
     pub(crate) uptime: Duration,
 }
@@ -37,6 +39,8 @@ pub(crate) struct Fitness {
     pub(crate) others: Mutex<BTreeMap<u64, Evidence>>,
     /// Whether this member always stands aside.
     pub(crate) declines_lead: AtomicBool,
+    /// Otherwise, until when it has been asked to.
+    pub(crate) declines_until: Mutex<Option<Moment>>,
     pub(crate) has_heard_leader: AtomicBool,
     pub(crate) resignations: AtomicU64,
 }

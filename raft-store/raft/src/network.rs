@@ -3,6 +3,7 @@
 //! Replies are recorded as evidence for the detection of rolled back disks ([`crate::network::rollback`]).
 
 pub(crate) mod candidacy;
+pub(crate) mod commit_delay;
 pub(crate) mod hello;
 pub(crate) mod inquiry;
 pub(crate) mod outages;
@@ -20,6 +21,7 @@ use crate::types::{LogProgress, Node, TypeConfig, Vote, is_transfer};
 use crate::wire::{self, Envelope};
 use bytes::Bytes;
 use candidacy::Candidacy;
+use commit_delay::{Forwarded, merge_commits};
 use futures::stream::BoxStream;
 use futures::{FutureExt, Stream, StreamExt, future::BoxFuture};
 use openraft::OptionalSend;
@@ -57,6 +59,7 @@ pub(crate) struct Network {
     pub(crate) rollback: Arc<RollbackDetector>,
     pub(crate) outages: Outages,
     pub(crate) candidacy: Candidacy,
+    pub(crate) forwarded: Forwarded,
     /// This member's log; only for reading.
     pub(crate) log: RaftLog,
     /// The entries before this index must be purged now; set by [`crate::consensus::retention`].
@@ -324,7 +327,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
             let replies = input.then(move |request| link.heartbeat(request));
             return std::future::ready(Ok(replies.boxed())).boxed();
         }
-        replicate(link, input.boxed()).boxed()
+        replicate(link, merge_commits(link.clone(), input.boxed())).boxed()
     }
 
     async fn vote(

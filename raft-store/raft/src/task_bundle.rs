@@ -14,6 +14,7 @@ use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::task::AtomicWaker;
 use futures::{FutureExt, Stream};
+use quorate_seams::unstable::is_system_thread;
 use quorate_seams::{Detached, JoinError, may_block, park_for, spawn_blocking, spawn_detached};
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -73,7 +74,7 @@ pub(crate) fn yield_soon() {
 /// Whether the current task may wait for a disk: nothing outside its bundle would have to wait with
 /// it.
 pub(crate) fn may_wait_for_disk() -> bool {
-    POLL_SITE.get() != PollSite::InBundle || !YIELD_SOON.get()
+    !is_system_thread() && (POLL_SITE.get() != PollSite::InBundle || !YIELD_SOON.get())
 }
 
 /// Moves the calling task to a thread that may block. It stays there until it has to wait for

@@ -1,6 +1,7 @@
 //! openraft's own storage suite on our adapters: the real log on a real disk, the real state, in
 //! RocksDB and in memory.
 
+mod commit_delay;
 mod distance;
 mod election;
 mod lease;

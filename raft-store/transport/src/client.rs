@@ -18,6 +18,7 @@ use quorate_raft::{
     CallError, ClusterMember, Lane, Method, Peer, PeerTraffic, Transport, decode_description,
 };
 use quorate_seams::sync::Mutex;
+use quorate_seams::unstable::Spawner;
 use quorate_seams::{SharedClock, timeout};
 use quorate_types::{ClusterId, MemberId};
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -48,6 +49,8 @@ pub struct KeepAlive {
 pub struct GrpcTransport {
     identity: Identity,
     clock: SharedClock,
+    /// Runs the connections. They are shared, so they must not depend on the runtime of their first caller.
+    spawner: Spawner,
     keep_alive: KeepAlive,
     tls: Option<Arc<ClientTls>>,
     /// These take precedence over the address passed with a call.
@@ -81,6 +84,7 @@ impl GrpcTransport {
         Self {
             identity,
             clock,
+            spawner: Spawner::current(),
             keep_alive,
             tls: None,
             addresses: Mutex::default(),
@@ -188,7 +192,8 @@ impl GrpcTransport {
         }
         let liveness = Liveness::with_periodic_pings(Arc::clone(&self.clock), keep_alive.interval);
         let dialer = dialer.watched(liveness.clone());
-        let channel = endpoint(keep_alive).connect_with_connector_lazy(dialer);
+        let channel =
+            self.spawner.during(|| endpoint(keep_alive).connect_with_connector_lazy(dialer));
         Ok(Link { addr: to.addr.as_str().into(), channel, liveness })
     }
 

@@ -29,6 +29,7 @@ mod random;
 mod runtime_clock;
 #[cfg(unix)]
 mod service_manager;
+mod spawner;
 pub mod sync;
 mod task;
 mod thread;

@@ -1,6 +1,7 @@
-//! Keeps a burst of calls out of the runtime's queue, where Raft and the lease would wait behind it.
+//! Keeps a burst of calls out of the runtime's queue, where the tasks of owners would wait behind it.
 
-use quorate_seams::{Task, spawn};
+use quorate_seams::Task;
+use quorate_seams::unstable::Spawner;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -18,13 +19,13 @@ impl Default for Pacer {
 }
 
 impl Pacer {
-    /// Spawns a task once there is room for it.
+    /// Spawns a task on the application's runtime, once there is room for it.
     pub(super) async fn spawn<F>(&self, mut future: Pin<Box<F>>) -> Task<F::Output>
     where
         F: Future<Output: Send + 'static> + Send + 'static,
     {
         let mut permit = self.0.clone().acquire_owned().await.ok();
-        spawn(poll_fn(move |cx| {
+        Spawner::application().spawn(poll_fn(move |cx| {
             drop(permit.take());
             future.as_mut().poll(cx)
         }))

@@ -34,6 +34,9 @@ const VARIABLES: &[(&str, Apply<InstanceBuilder>)] = &[
     ("QUORATE_LEAVE_ON_STOP", |builder, text| Ok(builder.leave_on_stop(flag(text)?))),
     ("QUORATE_MAY_VOTE", |builder, text| Ok(builder.may_vote(flag(text)?))),
     ("QUORATE_MAY_LEAD", |builder, text| Ok(builder.may_lead(flag(text)?))),
+    ("QUORATE_QUERIES_UNDER_LEADER_LEASE", |builder, text| {
+        Ok(builder.queries_under_leader_lease(flag(text)?))
+    }),
     ("QUORATE_REPLACE_VOTER_AFTER", |builder, text| {
         Ok(builder.replace_voter_after(duration(text)?))
     }),
@@ -84,7 +87,7 @@ impl Instance {
     /// | `QUORATE_OFFERS` | `cpu=4000,memory=8589934592` |
     /// | `QUORATE_DEVICES` | `gpu=0 1,tape=st0` |
     /// | `QUORATE_CAPACITY`, `QUORATE_VOTERS`, `QUORATE_STANDBYS` | `5` |
-    /// | `QUORATE_MAY_FOUND`, `QUORATE_MAY_VOTE`, `QUORATE_MAY_LEAD`, `QUORATE_LEAVE_ON_STOP` | `false` |
+    /// | `QUORATE_MAY_FOUND`, `QUORATE_MAY_VOTE`, `QUORATE_MAY_LEAD`, `QUORATE_LEAVE_ON_STOP`, `QUORATE_QUERIES_UNDER_LEADER_LEASE` | `false` |
     /// | `QUORATE_LEASE`, `QUORATE_DRAIN_TIMEOUT`, `QUORATE_REPLACE_VOTER_AFTER` | `10s`, `1m30s` |
     /// | `QUORATE_ENCRYPTION_KEYS_FILE` | the file of a [`Keyring`] |
     /// | `QUORATE_QUOTA` | `8GiB` |

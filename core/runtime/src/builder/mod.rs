@@ -10,6 +10,8 @@ mod monitoring;
 mod network;
 #[cfg(feature = "raft")]
 mod offline;
+#[cfg(feature = "raft")]
+mod system_runtime;
 #[cfg(feature = "workloads")]
 mod workloads;
 
@@ -100,6 +102,9 @@ impl InstanceBuilder {
     /// Founds the cluster, joins it or returns to it. It waits without a limit until the cluster
     /// works, and logs what it is waiting for, so start the founders at the same time. It leaves
     /// signals as it finds them: [`run`](Self::run) also handles those.
+    ///
+    /// An instance on disk runs consensus, leases, deadlines and checks on threads of its own. Your handlers, tasks and
+    /// policies run on the runtime that calls this, and the instance ends when that runtime does.
     ///
     /// # Errors
     /// A setting is invalid, the port or the data directory is in use, the cluster needs an
@@ -215,6 +220,13 @@ impl InstanceBuilder {
     /// longer reads its tables again.
     pub fn history(mut self, time: Duration) -> Self {
         self.store.limits.kept = AutoCompaction::Periodic(time);
+        self
+    }
+
+    /// Makes the clients of [`Instance::machine`] query [under the leader's lease](crate::Client::under_leader_lease), which
+    /// saves a round trip and relies on the leader's monotonic clock. It is off by default.
+    pub fn queries_under_leader_lease(mut self, uses_lease: bool) -> Self {
+        self.profile.queries_under_lease = uses_lease;
         self
     }
 

@@ -1,10 +1,11 @@
 //! The settings by which an instance is observed, and the part of its start that they concern.
 
-use super::InstanceBuilder;
+use super::{InstanceBuilder, system_runtime};
 use crate::status::Monitor;
 #[cfg(feature = "http")]
 use crate::status::Token;
 use crate::{Instance, Result};
+use quorate_seams::unstable::{Spawner, is_simulated};
 
 /// # Monitoring
 impl InstanceBuilder {
@@ -48,9 +49,15 @@ impl InstanceBuilder {
         let monitor = self.profile.monitor.get_or_insert_default().clone();
         monitor.begin_start(&self.profile.info.name, self.store.seams.clock.clone());
         let start = async {
+            let application = Spawner::current();
+            if self.store.data_dir.is_some() && !is_simulated() {
+                self.profile.system = system_runtime::get()?;
+            }
+            let system = self.profile.system.clone();
             #[cfg(feature = "http")]
-            let listeners = self.listeners.start(&monitor).await?;
-            let instance = self.start_parts().await?;
+            let listeners = system.around(self.listeners.start(&monitor)).await?;
+            let instance = system.around(self.start_parts()).await?;
+            instance.watch_for_stalls(application)?;
             #[cfg(feature = "http")]
             instance.keep_listeners(listeners)?;
             Ok(instance)

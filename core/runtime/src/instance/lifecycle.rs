@@ -7,8 +7,9 @@ use futures::FutureExt;
 use futures::future::join_all;
 use quorate_embedded::{CloseOnDrop, MemberLauncher};
 use quorate_placement::Registration;
-use quorate_seams::{Task, spawn};
+use quorate_seams::{Task, spawn, spawn_blocking};
 use std::future::pending;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -171,7 +172,8 @@ impl Instance {
     /// Open files outlive their directory: writes would succeed for a while, and be lost.
     async fn data_dir_gone(&self) -> Error {
         let Some(dir) = &self.shared.settings.data_dir else { return pending().await };
-        while dir.exists() {
+        let exists = |dir: PathBuf| spawn_blocking(move || dir.exists());
+        while exists(dir.clone()).await != Some(false) {
             self.clock().tick(POLL_INTERVAL).await;
         }
         let reason = "was moved or removed while in use, so this process stops serving: put it back and \

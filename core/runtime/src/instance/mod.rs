@@ -9,6 +9,7 @@ mod profile;
 #[cfg(feature = "raft")]
 mod settings;
 mod signals;
+mod stall;
 mod state;
 #[cfg(feature = "raft")]
 mod status;
@@ -28,6 +29,7 @@ use crate::backend::Backend;
 use crate::{Error, Result};
 use futures::future::BoxFuture;
 use lifecycle::Running;
+use quorate_coordination::unstable::Turns;
 use quorate_embedded::{FailoverStore, MemoryLauncher};
 use quorate_machine::Machines;
 use quorate_placement::unstable::Inventory;
@@ -68,6 +70,8 @@ pub(crate) struct Shared {
     cluster_id: ClusterId,
     store: SharedStore,
     endpoints: Arc<FailoverStore>,
+    /// For the updates of all its maps.
+    turns: Turns,
     /// Starts further instances on the same store, if that is in memory.
     pub(crate) memory: Option<Arc<MemoryLauncher>>,
     /// What instances without a port offer each other. Those beside each other in memory share it.
@@ -76,6 +80,8 @@ pub(crate) struct Shared {
     /// `None` once the instance has stopped.
     running: Mutex<Option<Running>>,
     is_stopping: watch::Sender<bool>,
+    /// See [`stall`].
+    is_stalled: watch::Sender<bool>,
     /// Its receivers are the [`StopGuard`]s.
     is_stop_requested: watch::Sender<bool>,
     stop_began: OnceLock<Monotonic>,
@@ -186,11 +192,13 @@ impl Instance {
             cluster_id: backend.cluster_id(),
             store: backend.store(),
             endpoints: backend.endpoints(),
+            turns: Turns::default(),
             memory,
             #[cfg(feature = "jobs")]
             local_services: OnceLock::new(),
             running: Mutex::new(Some(Running::new(backend))),
             is_stopping: watch::Sender::new(false),
+            is_stalled: watch::Sender::new(false),
             is_stop_requested: watch::Sender::new(false),
             stop_began: OnceLock::new(),
             is_drained: watch::Sender::new(false),

@@ -186,8 +186,9 @@ impl Instance {
         if let Some(registration) = self.registration() {
             return Ok(registration);
         }
-        let registration =
-            Registration::start(self.unguarded_store(), self.placement_options()?).await?;
+        let store = self.pausing_leases(self.unguarded_store());
+        let start = Registration::start(store, self.placement_options()?);
+        let registration = self.shared.profile.system.around(start).await?;
         self.with_running(|running| running.registration = Some(registration.clone()))?;
         #[cfg(feature = "raft")]
         self.check_lease();

@@ -3,6 +3,7 @@
 use crate::{Error, InstanceInfo, Result};
 use quorate_placement::Observer;
 use quorate_placement::unstable::{Devices, Propagator, Transport, check_labels};
+use quorate_seams::unstable::Spawner;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +26,9 @@ pub struct Profile {
     pub(crate) devices: Devices,
     pub(crate) drain_timeout: Duration,
     pub(crate) leaves_on_stop: bool,
+    pub(crate) queries_under_lease: bool,
+    /// Where leases are renewed: on the system runtime, if the instance has one.
+    pub(crate) system: Spawner,
     /// `None` in a `Cluster`, whose instance can call only itself.
     pub(crate) transport: Option<Arc<dyn Transport>>,
     pub(crate) propagator: Option<Propagator>,
@@ -43,6 +47,8 @@ impl Default for Profile {
             devices: Devices::new(),
             drain_timeout: DEFAULT_DRAIN_TIMEOUT,
             leaves_on_stop: false,
+            queries_under_lease: false,
+            system: Spawner::default(),
             transport: None,
             propagator: None,
             observer: None,

@@ -27,7 +27,8 @@ impl Instance {
             shared.endpoints.clone(),
             &shared.settings.seams,
         )?;
-        Ok(client.in_cluster(self.cluster_key()))
+        let client = client.in_cluster(self.cluster_key());
+        Ok(if shared.profile.queries_under_lease { client.under_leader_lease() } else { client })
     }
 
     /// Calls `reconcile` for each row of a table, and again when the row changes, until the task is
@@ -54,7 +55,7 @@ impl Instance {
     /// `/quorate/` are reserved, and writing one fails.
     #[must_use]
     pub fn map<V: Serialize + DeserializeOwned + Send + 'static>(&self, prefix: &str) -> Map<V> {
-        Map::new(self.store(), prefix)
+        Map::new(self.store(), prefix).sharing_turns(self.shared.turns.clone())
     }
 
     /// Starts a session for locks and elections. It is renewed in the background, and ends `ttl`
@@ -66,7 +67,9 @@ impl Instance {
     #[quorate_macros::boxed]
     pub async fn session(&self, ttl: Duration) -> Result<Session> {
         let is_ending = self.shared.are_sessions_ending.subscribe();
-        Ok(Session::start_until(self.store(), ttl, self.clock(), is_ending).await?)
+        let store = self.pausing_leases(self.store());
+        let start = Session::start_until(store, ttl, self.clock(), is_ending);
+        Ok(self.shared.profile.system.around(start).await?)
     }
 
     /// Runs a future while this instance leads, again for every term, until the task is dropped.

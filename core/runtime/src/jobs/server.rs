@@ -18,6 +18,7 @@ use quorate_executor::{
 };
 use quorate_planner::unstable::Amounts;
 use quorate_seams::sync::Mutex;
+use quorate_seams::unstable::Spawner;
 use quorate_seams::{Backoff, Task, spawn, spawn_detached, timeout};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -57,7 +58,13 @@ impl JobServing {
         Self {
             _member: member,
             _upkeep: spawn(Arc::clone(&server).upkeep()),
-            _service: link.services.insert(&name, move |request| server.clone().answer(request)),
+            _service: link.services.insert(&name, move |request| {
+                // What an executor spawns, such as a function's task, must not hold up the port.
+                let application = Spawner::application();
+                let mut replies = server.clone().answer(request);
+                stream::poll_fn(move |cx| application.during(|| replies.poll_next_unpin(cx)))
+                    .boxed()
+            }),
         }
     }
 }

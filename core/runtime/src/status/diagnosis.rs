@@ -33,6 +33,7 @@ pub(super) fn problems(
 ) -> Vec<Problem> {
     let mut diagnosis = Diagnosis { status, survey, problems: Vec::new() };
     diagnosis.check_own_phase();
+    diagnosis.check_stalls();
     diagnosis.check_secrets();
     diagnosis.check_leader();
     diagnosis.check_voters();
@@ -60,6 +61,17 @@ impl Diagnosis<'_> {
             let what = format!("This instance waits to start: {obstacle}");
             let advice = "It goes on by itself once that has changed. Only if its cluster is lost for good, with its \
                           disks, stop all instances, and run the application's own program on one with `restore`";
+            self.add(Warning, what, advice);
+        }
+    }
+
+    fn check_stalls(&mut self) {
+        for report in self.survey.reports().filter(|it| it.is_stalled) {
+            let what = format!(
+                "The application's runtime on {} runs no task, so that instance gives up its items",
+                report.name
+            );
+            let advice = "Restart it. Then look for a deadlock, or for a computation that belongs in `spawn_blocking`";
             self.add(Warning, what, advice);
         }
     }
@@ -139,7 +151,11 @@ impl Diagnosis<'_> {
             let is_voter = member.role == Some(Role::Voter);
             let who =
                 format!("The {} {}", if is_voter { "voter" } else { "standby" }, instance.name);
-            if member.state == InstanceState::Silent {
+            let report = survey.reports().find(|it| it.address == member.address);
+            if let Some(percent) = report.and_then(|it| it.installed_percent) {
+                let what = format!("{who} installs a snapshot of the store: {percent} % are done");
+                self.add(Warning, what, "Wait. If that number does not rise, check its disk");
+            } else if member.state == InstanceState::Silent {
                 self.add_silent_member(&who, instance, is_voter);
             } else if let Some(lag) = member.lag.filter(|lag| *lag > MAX_LAG) {
                 let advice = "If that does not fall, its disk or its network is too slow";
@@ -152,7 +168,12 @@ impl Diagnosis<'_> {
                 "The cluster has {voters} of the {} voters that it should have",
                 survey.wanted_voters
             );
-            self.add(Warning, what, "Start more instances that may vote, or lower `voters`");
+            let advice = if leader.members.len() >= survey.wanted_voters {
+                "A standby gets a vote once it has caught up"
+            } else {
+                "Start more instances that may vote, or lower `voters`"
+            };
+            self.add(Warning, what, advice);
         }
     }
 

@@ -151,9 +151,14 @@ impl Subject {
             Phase::Stopped => Some("the instance has stopped"),
             Phase::Starting => Some("the instance is starting"),
             Phase::Stopping => Some("the instance is stopping"),
+            Phase::Running if self.is_stalled() => Some("the application's runtime runs no task"),
             Phase::Running if !self.has_leader() => Some("no leader answers"),
             Phase::Running => None,
         }
+    }
+
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.instance.as_ref().is_some_and(Instance::is_stalled)
     }
 
     /// Whether a leader has answered, with the patience that an election needs.

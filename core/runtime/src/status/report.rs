@@ -7,6 +7,7 @@ use super::{InstanceState, InstanceStatus, Phase, ReconcilerStatus, Role, StoreS
 use crate::{Instance, InstanceInfo};
 use quorate_embedded::RunningMember;
 use quorate_member::Member;
+use quorate_member::unstable::Installation;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,6 +37,10 @@ pub(super) struct Report {
     pub(super) store: Option<StoreStatus>,
     /// For how long a write of its log has been under way.
     pub(super) log_wait_ms: u128,
+    /// How many percent of a snapshot its member has installed, while it does so.
+    pub(super) installed_percent: Option<u64>,
+    /// Whether the runtime of its application runs no task.
+    pub(super) is_stalled: bool,
     /// By machine, on the leader.
     pub(super) timers: BTreeMap<String, Timers>,
     pub(super) reconcilers: Vec<ReconcilerStatus>,
@@ -58,6 +63,7 @@ impl Report {
         let mut report = Self {
             name: subject.name.clone(),
             phase: subject.phase,
+            is_stalled: subject.is_stalled(),
             time_ms: subject.clock.wall().as_millis(),
             ..Self::default()
         };
@@ -143,6 +149,7 @@ impl Report {
         let leader = if core.has_majority() { member.store().status().leader } else { None };
         self.is_leader = leader == Some(member.id());
         self.log_wait_ms = core.consensus().vitals().log_wait.as_millis();
+        self.installed_percent = core.installation().map(Installation::percent);
         self.store = core.last_size().map(|bytes| StoreStatus {
             bytes,
             quota: member.quota_bytes(),

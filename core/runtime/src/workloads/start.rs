@@ -5,6 +5,7 @@ use super::rows::TABLES;
 use super::{Workload, WorkloadStatus, Workloads, schedule, status};
 use crate::{Error, Instance, Policy, Result, Task};
 use quorate_seams::spawn;
+use quorate_seams::unstable::Spawner;
 use quorate_supervisor::Supervisor;
 use std::future::pending;
 use std::time::Duration;
@@ -53,7 +54,9 @@ pub(crate) fn start(
         };
         sender.send_replace(Some(workloads.clone()));
         let own = workloads.clone();
-        let _leading = instance.while_leading(move |_| schedule::run(own.clone(), policy.clone()));
+        // The filters and scores of the policy are the application's code.
+        let _leading = Spawner::application()
+            .during(|| instance.while_leading(move |_| schedule::run(own.clone(), policy.clone())));
         match node {
             Some(node) => node.run(workloads).await,
             None => pending().await,

@@ -5,11 +5,15 @@
 #[cfg(feature = "raft")]
 mod backup;
 #[cfg(feature = "raft")]
+mod busy_application;
+#[cfg(feature = "raft")]
 mod calls;
 #[cfg(feature = "raft")]
 mod client;
 #[cfg(feature = "raft")]
 mod cluster;
+#[cfg(feature = "raft")]
+mod costs;
 #[cfg(feature = "raft")]
 mod firewall;
 mod fleet;
@@ -31,6 +35,8 @@ mod keys;
 mod later_items;
 #[cfg(feature = "raft")]
 mod lifecycle;
+#[cfg(feature = "raft")]
+mod log;
 #[cfg(feature = "raft")]
 mod loopback;
 #[cfg(feature = "raft")]
@@ -64,6 +70,8 @@ mod rollouts;
 mod safe_defaults;
 #[cfg(feature = "raft")]
 mod settings;
+#[cfg(feature = "raft")]
+mod standby_disks;
 #[cfg(feature = "raft")]
 mod standbys;
 #[cfg(feature = "raft")]

@@ -12,10 +12,14 @@ use tokio::net::{TcpListener, TcpStream};
 /// Each way. It leaves the time to cut the network between two steps of a protocol.
 const DELAY: Duration = Duration::from_millis(60);
 
+const JUMBO_BYTES: usize = 4000;
+
 #[derive(Default)]
 pub(crate) struct Network {
     pub(crate) is_slow: AtomicBool,
     pub(crate) is_cut: AtomicBool,
+    /// Whether a connection hangs at the first packet of its caller that is larger than a probe.
+    pub(crate) loses_jumbo_frames: AtomicBool,
 }
 
 impl Network {
@@ -32,16 +36,19 @@ impl Network {
                 callee.set_nodelay(true).unwrap();
                 let (from_caller, to_caller) = caller.into_split();
                 let (from_callee, to_callee) = callee.into_split();
-                connections.spawn(Arc::clone(&network).carry(from_caller, to_callee));
-                connections.spawn(Arc::clone(&network).carry(from_callee, to_caller));
+                connections.spawn(Arc::clone(&network).carry(from_caller, to_callee, JUMBO_BYTES));
+                connections.spawn(Arc::clone(&network).carry(from_callee, to_caller, usize::MAX));
             }
         })
     }
 
-    async fn carry(self: Arc<Self>, mut from: OwnedReadHalf, mut to: OwnedWriteHalf) {
+    async fn carry(self: Arc<Self>, mut from: OwnedReadHalf, mut to: OwnedWriteHalf, jumbo: usize) {
         let clock = SystemClock::shared();
         let mut buffer = vec![0; 65536];
         while let Ok(length @ 1..) = from.read(&mut buffer).await {
+            if length > jumbo && self.loses_jumbo_frames.load(SeqCst) {
+                std::future::pending::<()>().await;
+            }
             if self.is_slow.load(SeqCst) {
                 clock.sleep(DELAY).await;
             }

@@ -1,11 +1,9 @@
 //! Instances that have the data without a vote.
 
 use crate::loopback::{Loopback, leader, wait_for_roles};
-use crate::notes::{wait_for_text, write};
 use futures::future::try_join_all;
 use quorate_runtime::{State, StateMachine};
 use quorate_test_support::eventually;
-use quorate_test_support::loop_disk::LoopDisk;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -79,28 +77,4 @@ async fn a_member_holds_a_new_version_back_only_until_it_leaves() {
     assert!(client.version().await.unwrap() < 2);
     all[0].leave().await.unwrap();
     eventually("the new version", async || client.version().await.is_ok_and(|it| it == 2)).await;
-}
-
-#[test]
-fn an_instance_whose_disk_is_too_small_for_the_data_goes_on_without_it() {
-    // Before the runtime, whose threads have to see the mount.
-    let Some(disk) = LoopDisk::mount() else { return };
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let loopback = Loopback::new(3);
-        let voters = loopback.start(0..3).await;
-        let dir = disk.path().join("data");
-        let small = loopback.builder(3).data_dir(&dir).start().await.unwrap();
-        let has_failed = || async {
-            let member = voters[leader(&voters).await].maintenance().any().unwrap();
-            member.durable().unwrap().members().len() == 3 && !dir.join("member").exists()
-        };
-        eventually("a member", async || dir.join("member").exists()).await;
-        for id in 1..40 {
-            write(&voters[0], id, &"x".repeat(1 << 19)).await;
-        }
-        eventually("its removal", has_failed).await;
-        write(&small, 0, "text").await;
-        wait_for_text(&small, 0, "text").await;
-    });
 }

@@ -2,9 +2,10 @@
 
 use crate::loopback::{Loopback, leader, wait_for_roles};
 use crate::notes::{Command, client, wait_for_text, write};
+use crate::relay::Network;
 use futures::future::{BoxFuture, try_join_all};
 use quorate_runtime::Instance;
-use quorate_runtime::seams::{Clock, Monotonic, Seams, SharedClock, WallTime, timeout};
+use quorate_runtime::seams::{Clock, Monotonic, Seams, SharedClock, WallTime, spawn, timeout};
 use quorate_test_support::failing_disk::{Condition, FailingDisk};
 use quorate_test_support::firewall::Firewall;
 use quorate_test_support::{eventually, soon};
@@ -63,6 +64,40 @@ fn a_leader_whose_port_is_closed_gives_way() {
 #[test]
 fn a_leader_whose_large_packets_are_lost_gives_way() {
     the_others_go_on_after(Firewall::drop_large_packets);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_entries_are_lost_while_its_probes_pass_gives_way() {
+    let loopback = Loopback::new(3);
+    let ways: [Arc<Network>; 3] = Default::default();
+    let mut relays = Vec::new();
+    for (number, way) in ways.iter().enumerate() {
+        relays.push(way.relay(loopback.address(number), loopback.address(number + 5)).await);
+    }
+    let start = |number| loopback.builder(number).listen(loopback.address(number + 5)).start();
+    let all = try_join_all((0..3).map(start)).await.unwrap();
+    wait_for_roles(&all, 3, 0).await;
+    write(&all[0], 1, "before").await;
+    let former = leader(&all).await;
+    for (number, way) in ways.iter().enumerate() {
+        way.loses_jumbo_frames.store(number != former, SeqCst);
+    }
+    let text = "x".repeat(10_000);
+    let notes = client(&all[former]);
+    let _stuck = spawn({
+        let command = Command::Write(1, text.clone());
+        async move { notes.execute(command).await }
+    });
+    wait_for_another_leader(&all, former).await;
+    for way in &ways {
+        way.loses_jumbo_frames.store(false, SeqCst);
+    }
+    eventually("a write", async || {
+        client(&all[(former + 1) % 3]).execute(Command::Write(2, text.clone())).await
+    })
+    .await
+    .unwrap();
+    assert_eq!(metric(&all[former], "quorate_resignations_total").await, Some(1.0));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

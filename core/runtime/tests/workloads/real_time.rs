@@ -3,13 +3,17 @@
 use crate::cluster::{says, web};
 use futures::TryStreamExt;
 use quorate_process::{ProcessExecutor, ProcessOptions};
-use quorate_runtime::executor::{Job, Observed};
+use quorate_runtime::executor::{FnExecutor, Job, Observed};
 use quorate_runtime::seams::{Seams, unused_loopback};
-use quorate_runtime::workloads::{LogOptions, SupervisorOptions, Workload, WorkloadState};
+use quorate_runtime::workloads::{
+    Check, LogOptions, Program, SupervisorOptions, Workload, WorkloadState,
+};
 use quorate_runtime::{Instance, Policy, Secret};
+use quorate_test_support::busy_runtime::BusyRuntime;
 use quorate_test_support::fake_executor::FakeExecutor;
 use quorate_test_support::{eventually, soon};
 use std::time::Duration;
+use tokio::runtime::Handle;
 
 #[tokio::test]
 async fn another_instance_follows_the_log_of_a_process() {
@@ -111,4 +115,50 @@ async fn after_a_restore_at_most_once_waits_even_if_the_backup_does_not_know_it(
         1
     );
     new.shutdown().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_busy_application_costs_no_program_its_deadline_and_holds_up_no_check() {
+    let dir = tempfile::tempdir().unwrap();
+    let processes =
+        ProcessExecutor::new(ProcessOptions::new(dir.path().join("run")), Seams::system()).unwrap();
+    let supervisor = SupervisorOptions::new(dir.path().join("supervisor")).executor(processes);
+    let application = BusyRuntime::start();
+    let start = Instance::builder(dir.path().join("data")).supervisor(supervisor).start();
+    let instance = application.run(start).await.unwrap();
+    let workloads = instance.workloads().await.unwrap();
+    let checks = dir.path().join("checks");
+    let check = Check::command(["/bin/sh", "-c", "echo >>$0", checks.to_str().unwrap()]);
+    let program = Program::new(Job::new("/bin/sleep").arg("600").unconfined())
+        .restart_unless(check.interval(Duration::from_secs(1)));
+    let db = Workload::service("db", program).at_most_once(Duration::from_secs(10));
+    workloads.apply(&db).await.unwrap();
+    let ready = workloads.wait_for("db", |status| status.state == WorkloadState::Ready);
+    let before = soon(ready).await.unwrap();
+
+    let busy = application.block().await;
+    let count = || std::fs::read(&checks).unwrap_or_default().len();
+    let beyond_deadline = count() + 15;
+    eventually("checks", async || count() >= beyond_deadline).await;
+    assert_eq!(workloads.status("db").unwrap(), Some(before));
+    drop(busy);
+    workloads.remove("db").await.unwrap();
+    eventually("its removal", async || workloads.status("db").unwrap().is_none()).await;
+}
+
+#[tokio::test]
+async fn a_function_runs_on_the_runtime_of_the_application() {
+    let dir = tempfile::tempdir().unwrap();
+    let own = Handle::current().id();
+    let functions = FnExecutor::new("function", move |_| async move {
+        Ok(i32::from(Handle::current().id() != own))
+    });
+    let supervisor = SupervisorOptions::new(dir.path().join("supervisor")).executor(functions);
+    let instance =
+        Instance::builder(dir.path().join("data")).supervisor(supervisor).start().await.unwrap();
+    let workloads = instance.workloads().await.unwrap();
+    workloads.apply(&Workload::batch("check", Job::new("function"))).await.unwrap();
+    let has_ended = |state| matches!(state, WorkloadState::Succeeded | WorkloadState::Failed);
+    let status = soon(workloads.wait_for("check", |status| has_ended(status.state))).await.unwrap();
+    assert_eq!(status.state, WorkloadState::Succeeded);
 }

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 #![allow(clippy::print_stdout, reason = "this is the output of tests")]
 
+pub mod busy_runtime;
 pub mod certificates;
 pub mod chromium;
 pub mod etcd;
@@ -11,6 +12,7 @@ pub mod failing_disk;
 pub mod fake_executor;
 pub mod faults;
 pub mod firewall;
+pub mod fuse_disk;
 pub mod fuzz;
 pub mod hung_mount;
 pub mod loop_disk;

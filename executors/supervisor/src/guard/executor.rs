@@ -2,7 +2,7 @@
 
 use super::{Guard, Unanswered};
 use crate::meter::Meter;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, FutureExt};
 use futures::stream::{BoxStream, Stream, StreamExt, empty, poll_fn};
 use quorate_executor::{
     Capabilities, Error, Event, ExecConfig, ExecSession, Executor, Found, Health, Observed,
@@ -12,6 +12,7 @@ use quorate_macros::async_impl;
 use quorate_metrics::guard::Call;
 use quorate_seams::Monotonic;
 use quorate_seams::sync::Mutex;
+use quorate_seams::unstable::Spawner;
 use quorate_types::Uid;
 use std::collections::BTreeMap;
 use std::future::{pending, ready};
@@ -76,7 +77,12 @@ impl Guarded {
     ) -> Result<T, Unanswered> {
         let [stuck_after, limit] = limits(method);
         let call = Call::new("executor", self.kind, method).on(object).stuck_after(stuck_after);
-        self.guard.within(limit, call, answer).await
+        if self.capabilities.survives_agent {
+            return self.guard.within(limit, call, answer).await;
+        }
+        // The tasks of this executor run in this process, where they must not hold up checks and deadlines.
+        let application = Spawner::application();
+        self.guard.within(limit, call, application.around(answer).boxed()).await
     }
 
     async fn ask<T>(

@@ -44,6 +44,9 @@ impl Consensus {
     #[quorate_macros::boxed]
     pub async fn serve(&self, call: AdmittedCall) -> Result<Bytes, String> {
         let AdmittedCall { method, body, ticket } = call;
+        if matches!(method, Method::Propose | Method::ReadIndex) {
+            self.inner.network.forwarded.note();
+        }
         if method == Method::Propose {
             return Ok(self.serve_proposal(body, ticket).await);
         }

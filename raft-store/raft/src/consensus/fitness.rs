@@ -19,6 +19,7 @@ mod verdict;
 
 use crate::consensus::Consensus;
 use crate::options::Timing;
+use quorate_seams::Moment;
 use quorate_types::MemberId;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -64,6 +65,12 @@ impl Consensus {
     #[doc(hidden)]
     pub fn stand_aside(&self) {
         self.inner.node.peers.fitness.declines_lead.store(true, Ordering::Relaxed);
+    }
+
+    /// As [`Self::stand_aside`], for a limited time.
+    #[doc(hidden)]
+    pub fn stand_aside_for(&self, time: Duration) {
+        *self.inner.node.peers.fitness.declines_until.lock() = Some(Moment::now() + time);
     }
 
     /// Whether a follower would rather not lead, or this member cannot call it.

@@ -20,7 +20,7 @@ use openraft::OptionalSend;
 use openraft::storage::{ApplyResponder, EntryResponder};
 use quorate_log::RaftLog;
 use quorate_mvcc::{ApplyEntry, EntryKind, Error, Mvcc, Outcome, Prepared, Reply};
-use quorate_seams::unstable::computing_takes_time;
+use quorate_seams::unstable::{computing_takes_time, is_system_thread};
 use quorate_seams::{Detached, bug, may_block, spawn_blocking, spawn_detached, start_blocking};
 use quorate_types::{LogIndex, Term};
 use std::io;
@@ -126,7 +126,10 @@ impl Applier {
             entries[2].kind = EntryKind::Blank;
         }
         // Sometimes not in the simulation, where no other task can run during inline work.
-        let is_brief = bytes <= INLINE_BYTES && may_block() && !self.calls_application(&entries);
+        let is_brief = bytes <= INLINE_BYTES
+            && may_block()
+            && !is_system_thread()
+            && !self.calls_application(&entries);
         let prepared = self.work(is_brief, move |state| state.prepare(entries)).await?;
         self.settle().await?;
         let applied = self.applied.clone();

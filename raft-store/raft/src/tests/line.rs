@@ -42,6 +42,8 @@ pub(super) struct Cluster {
     pub(super) cut_off: AtomicU64,
     /// What each message takes in addition.
     pub(super) congestion: Mutex<Duration>,
+    /// How many requests the streams of appends have carried.
+    pub(super) appends: AtomicU64,
     round_trip: Duration,
 }
 
@@ -120,6 +122,11 @@ impl Transport for Line {
         to: &Peer,
         requests: BoxStream<'static, Bytes>,
     ) -> Result<BoxStream<'static, Result<Bytes, CallError>>, CallError> {
+        let cluster = Arc::clone(&self.1);
+        let count = move |_: &Bytes| {
+            cluster.appends.fetch_add(1, Relaxed);
+        };
+        let requests = requests.inspect(count).boxed();
         let replies = self.1.member(to.id.0).append(self.delayed(to, requests));
         Ok(self.delayed(to, replies).map(|reply| reply.map_err(lost)).boxed())
     }

@@ -38,6 +38,8 @@ struct ReportMsg {
     stands_aside: bool,
     #[prost(uint64, tag = "6")]
     uptime: u64,
+    #[prost(bool, tag = "7")]
+    has_idle_watchers: bool,
 }
 
 /// A large request of `Method::Hello`.
@@ -67,6 +69,7 @@ pub(crate) fn append_report(answer: &[u8], report: Report) -> Bytes {
         unreachable: report.unreachable.into_iter().collect(),
         is_clock_off: report.is_clock_off,
         stands_aside: report.stands_aside,
+        has_idle_watchers: report.has_idle_watchers,
         uptime: millis(report.uptime),
     };
     append(answer, &TrailerMsg { report: Some(report), ..TrailerMsg::default() })
@@ -80,6 +83,7 @@ pub(crate) fn decode_report(answer: Bytes) -> Result<Report, WireError> {
         unreachable: report.unreachable.into_iter().collect(),
         is_clock_off: report.is_clock_off,
         stands_aside: report.stands_aside,
+        has_idle_watchers: report.has_idle_watchers,
         uptime: Duration::from_millis(report.uptime),
     })
 }

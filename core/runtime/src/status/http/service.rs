@@ -44,8 +44,8 @@ enum Kind {
 impl Monitor {
     /// Answers paths that end in `/livez` or `/readyz` with 200, or with 503 and the reason.
     ///
-    /// The instance is *live* unless it has failed or stopped, whatever the others do. It is *ready* from its start until its stop
-    /// begins, unless no leader has answered for longer than an election takes.
+    /// The instance is *live* unless it has failed or stopped, or the application's runtime has run no task for 30 seconds,
+    /// whatever the others do. A live instance is *ready* from its start until its stop begins, unless no leader has answered for longer than an election takes.
     #[must_use]
     pub fn probes(&self) -> MonitorService {
         MonitorService { monitor: self.clone(), kind: Kind::Probes }
@@ -117,7 +117,7 @@ fn probe(monitor: &Monitor, path: &str) -> Reply {
         return text(StatusCode::NOT_FOUND, "the probes are /livez and /readyz");
     }
     let subject = monitor.subject();
-    let is_dead = matches!(subject.phase, Phase::Failed | Phase::Stopped);
+    let is_dead = matches!(subject.phase, Phase::Failed | Phase::Stopped) || subject.is_stalled();
     match subject.unreadiness() {
         Some(fault) if asks_readiness || is_dead => text(StatusCode::SERVICE_UNAVAILABLE, fault),
         _ => text(StatusCode::OK, "ok"),

@@ -4,7 +4,7 @@ mod alerts;
 mod application;
 mod instances;
 mod page;
-mod services;
+pub(crate) mod services;
 
 use crate::loopback::{Loopback, wait_for_roles};
 use futures::future::try_join_all;

@@ -18,7 +18,7 @@ async fn send(address: &str, line: &str, headers: &str) -> String {
     spawn_blocking(move || tcp::exchange(address, &request)).await.unwrap().unwrap_or_default()
 }
 
-async fn get(address: &str, path: &str) -> String {
+pub(crate) async fn get(address: &str, path: &str) -> String {
     send(address, &format!("GET {path}"), &format!("host: {address}\r\n")).await
 }
 

@@ -11,6 +11,7 @@ use crate::{AutopilotSettings, Error, FailoverStore, MemberSettings, RunningMemb
 use quorate_member::MemberStore;
 use quorate_seams::Clock;
 use quorate_seams::sync::Mutex;
+use quorate_seams::unstable::is_system_thread;
 use quorate_store::{Error as StoreError, Store};
 use quorate_types::MemberId;
 use std::collections::BTreeMap;
@@ -213,10 +214,18 @@ impl Context {
         let mut next = self.state();
         change(&mut next);
         if next != *self.state.lock() {
-            next.write(&self.settings)?;
+            wait_for_disk(|| next.write(&self.settings))?;
             *self.state.lock() = next;
         }
         Ok(())
+    }
+
+    /// Forgets a member whose removal is committed, even if the disk fails: after a restart, the leader would tell of the
+    /// removal again.
+    pub(super) fn forget_member(&self) -> Result<(), Error> {
+        let saved = self.update(|state| state.set_member(None));
+        self.state.lock().set_member(None);
+        saved
     }
 
     pub(super) fn member(&self) -> Option<MemberStore> {
@@ -279,4 +288,9 @@ impl Context {
         let reason = text.unwrap_or_else(|| "the instance has stopped".to_owned());
         self.failure.lock().take().unwrap_or(StoreError::Fatal { reason }.into())
     }
+}
+
+/// Runs a rare call to the disk. On a system runtime, another thread takes over the other tasks meanwhile.
+pub(super) fn wait_for_disk<T>(call: impl FnOnce() -> T) -> T {
+    if is_system_thread() { tokio::task::block_in_place(call) } else { call() }
 }

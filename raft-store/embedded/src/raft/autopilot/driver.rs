@@ -166,7 +166,14 @@ impl Driver {
         if let Some(member) = self.context.take_member() {
             member.kill().await;
         }
-        self.context.dispose_of_member().await?;
+        // In this order, because the disk may be full.
+        let disposed = self.context.dispose_of_member().await;
+        if let Err(error) = disposed.and(self.context.forget_member()) {
+            if self.context.own.needs_members {
+                return Err(error);
+            }
+            self.warn(format_args!("cannot remove the traces of its former member: {error}"));
+        }
         self.context.status.send_modify(|status| status.is_member = false);
         Ok(())
     }

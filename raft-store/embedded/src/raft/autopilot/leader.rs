@@ -187,6 +187,11 @@ impl Context {
                 {
                     member.silent_for = member.silent_for.map(|silence| silence.min(now - since));
                 }
+                if !member.is_voter
+                    && let Some(at) = roster.advanced_at(&heartbeat.address)
+                {
+                    member.silent_for = member.silent_for.map(|silence| silence.min(now - at));
+                }
             }
         }
         let is_any_stopping = members.iter().any(|it| it.is_voter && it.stop.is_some());

@@ -1,6 +1,6 @@
 //! Starts the member of an instance, and disposes of its data.
 
-use super::context::Context;
+use super::context::{Context, wait_for_disk};
 use super::settings::split;
 use super::state::Lineage;
 use crate::layout::io;
@@ -95,14 +95,17 @@ impl Context {
             deleted.transpose().map(drop).map_err(|source| io(&discarded, source))
         };
         delete().await?;
-        if !seams.disk.exists(&dir) {
-            return Ok(());
-        }
-        let cluster = self.lineage().map(|it| it.cluster);
-        if !matches!(self.stored_member(), Ok(Some((stored, _))) if Some(stored) == cluster) {
-            return staging::set_aside(layout, seams, &dir);
-        }
-        staging::rename(seams, &dir, &discarded)?;
+        wait_for_disk(|| {
+            if !seams.disk.exists(&dir) {
+                return Ok(());
+            }
+            let cluster = self.lineage().map(|it| it.cluster);
+            if matches!(self.stored_member(), Ok(Some((stored, _))) if Some(stored) == cluster) {
+                staging::rename(seams, &dir, &discarded)
+            } else {
+                staging::set_aside(layout, seams, &dir)
+            }
+        })?;
         delete().await
     }
 }

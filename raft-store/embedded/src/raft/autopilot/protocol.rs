@@ -69,6 +69,8 @@ pub(super) struct Heartbeat {
     /// The member that it runs, or offers to run.
     pub member: MemberId,
     pub progress: Progress,
+    /// While its member installs a snapshot, how many changes of it are done. The member answers no leader meanwhile.
+    pub installed: Option<u64>,
     pub may_vote: bool,
     /// Whether its member may have requests under way.
     pub is_serving: bool,

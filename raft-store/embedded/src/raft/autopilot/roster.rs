@@ -40,6 +40,8 @@ struct Entry {
     heard_at: Monotonic,
     /// When this process was first heard from.
     since: Monotonic,
+    /// When a heartbeat last showed that the installation of a snapshot had advanced.
+    advanced_at: Option<Monotonic>,
     probe: ProbeState,
     /// The decision on the stop that the latest heartbeat reports.
     exit: Option<Exit>,
@@ -66,6 +68,11 @@ impl Roster {
         self.instances.get(address).map(|it| it.since)
     }
 
+    /// When the process at this address last got further with a snapshot.
+    pub(super) fn advanced_at(&self, address: &str) -> Option<Monotonic> {
+        self.instances.get(address)?.advanced_at
+    }
+
     /// Returns whether the heartbeat differs from the last one.
     pub(super) fn record(&mut self, heartbeat: Heartbeat, heard_at: Monotonic) -> bool {
         let address = heartbeat.address.clone();
@@ -75,8 +82,22 @@ impl Roster {
         // What was found of a process that has stopped says nothing about the next one.
         let former = former.filter(|it| it.heartbeat.stop.is_none());
         let since = former.as_ref().map_or(heard_at, |it| it.since);
+        let installed_before = former.as_ref().and_then(|it| it.heartbeat.installed);
+        let advanced_at = if heartbeat.installed == installed_before {
+            former.as_ref().and_then(|it| it.advanced_at)
+        } else {
+            Some(heard_at)
+        };
         let probe = former.map(|it| it.probe).unwrap_or_default();
-        let entry = Entry { heartbeat, heard_at, since, probe, exit: None, is_released: false };
+        let entry = Entry {
+            heartbeat,
+            heard_at,
+            since,
+            advanced_at,
+            probe,
+            exit: None,
+            is_released: false,
+        };
         self.instances.insert(address, entry);
         is_news
     }

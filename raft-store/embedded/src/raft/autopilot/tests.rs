@@ -270,6 +270,7 @@ async fn a_learner_that_is_removed_before_its_next_heartbeat_is_not_admitted_aga
     let context = &cluster.running[&0].context;
     let leader = eventually("a leader", async || context.leader()).await;
     let [first, second] = [1, 2].map(|at| Heartbeat {
+        installed: None,
         lineage: context.lineage().unwrap(),
         address: cluster.own[at].address.clone(),
         zone: String::new(),

@@ -1,4 +1,7 @@
 //! Calls to other ports: a connection to each for each lane, opened on first use and again after it broke or fell silent.
+//!
+//! Each runtime has connections of its own. So a busy application holds up no renewal of a lease, and its requests need
+//! no other thread.
 
 use super::framing::Decoder;
 use super::{PING_INTERVAL, PING_TIMEOUT};
@@ -16,6 +19,7 @@ use hyper::{Request, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use quorate_http::Http2Limits;
 use quorate_seams::sync::Mutex;
+use quorate_seams::unstable::Spawner;
 use quorate_seams::{SharedClock, Task, spawn, spawn_detached};
 use quorate_transport::unstable::{Liveness, OpenCall};
 use quorate_transport::{NoCommonKey, SharedPort};
@@ -23,6 +27,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::runtime::Id;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time without traffic after which a connection with open calls is tested. The polls of a store are answered sooner.
@@ -53,6 +58,7 @@ struct Open {
 #[derive(Clone, Debug)]
 struct Slot {
     lane: Lane,
+    runtime: Option<Id>,
     connection: Connection,
     holders: Arc<()>,
 }
@@ -136,10 +142,11 @@ impl Client {
         let Some(connections) = &mut *connections else {
             return Err(CallError::new(Unreachable, address, "this instance has stopped"));
         };
+        let runtime = Spawner::current().id();
         let suits = |slot: &&Slot| {
             let has_room =
                 lane == Lane::System || Arc::strong_count(&slot.holders) <= CALLS_PER_CONNECTION;
-            slot.lane == lane && has_room && is_usable(&slot.connection)
+            (slot.lane, slot.runtime) == (lane, runtime) && has_room && is_usable(&slot.connection)
         };
         if let Some(slot) = connections.get(address).and_then(|slots| slots.iter().find(suits)) {
             return Ok(slot.clone());
@@ -152,7 +159,7 @@ impl Client {
         let connection = connect(self.port.clone(), address.to_owned(), liveness).boxed().shared();
         // The attempt goes on if its caller gives up, so that a distant instance is reached in the end.
         spawn_detached(connection.clone().map(drop));
-        let slot = Slot { lane, connection, holders: Arc::default() };
+        let slot = Slot { lane, runtime, connection, holders: Arc::default() };
         connections.entry(address.to_owned()).or_default().push(slot.clone());
         Ok(slot)
     }

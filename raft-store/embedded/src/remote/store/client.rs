@@ -11,6 +11,7 @@ use quorate_machine::Proposer;
 use quorate_macros::async_impl;
 use quorate_member::unstable::{Gates, Traffic, is_system};
 use quorate_mvcc::{Command, Outcome, Reply};
+use quorate_seams::unstable::is_system_thread;
 use quorate_seams::{Seams, Task, spawn};
 use quorate_store::join::{JoinRequest, JoinResponse};
 use quorate_store::{
@@ -104,8 +105,9 @@ impl RemoteStore {
     }
 
     async fn ask(&self, call: Call, repeat: Repeat) -> Result<Answer, Error> {
-        // A renewal must not wait behind the application's requests, and a write has passed its gate.
+        // Renewals and the system runtime must not wait behind the application's requests, and a write has passed its gate.
         let _permit = match call {
+            _ if is_system_thread() => None,
             Call::KeepAlive(_) => None,
             Call::Command(_) if repeat == Repeat::Never => None,
             _ => self.requests.acquire().await.ok(),

@@ -8,8 +8,10 @@ use super::verdict::{Cause, Situation, Verdict, Voter};
 use crate::backlog::Backlog;
 use crate::fitness::Report;
 use crate::fitness::wait::{Peak, StallTimer};
+use crate::network::commit_delay::is_recent;
 use crate::node::RaftNode;
 use crate::node::leadership::LeadershipWatch;
+use crate::state_handle::WeakStateHandle;
 use crate::wire::decode_vote;
 use openraft::async_runtime::WatchReceiver;
 use quorate_log::RaftLog;
@@ -34,6 +36,7 @@ pub(crate) struct Subject {
     pub(crate) leadership: LeadershipWatch,
     pub(crate) log: RaftLog,
     pub(crate) backlog: Arc<Backlog>,
+    pub(crate) state: WeakStateHandle,
     pub(crate) applied: watch::Receiver<Option<LogIndex>>,
 }
 
@@ -51,6 +54,8 @@ pub(crate) struct Monitor {
     committed: [Option<u64>; 2],
     /// The verdict of the last look. One look proves nothing: this process or a follower may just have been paused.
     suspicion: Option<(Term, Cause)>,
+    /// The look that last found that a watcher had been woken.
+    watcher_woken: Option<Moment>,
     cooldown_ends: Moment,
     last_led_or_followed: Moment,
     may_campaign: bool,
@@ -73,6 +78,7 @@ impl Monitor {
             matched: BTreeMap::new(),
             committed: [None; 2],
             suspicion: None,
+            watcher_woken: None,
             cooldown_ends: if has_crashed_as_leader { started + COOLDOWN } else { started },
             last_led_or_followed: started,
             may_campaign: true,
@@ -99,8 +105,11 @@ impl Monitor {
 
     /// This member's state, with the waits that go on now.
     fn measure(&mut self) -> Report {
-        let Subject { node, log, applied, .. } = &self.subject;
+        let Subject { node, log, state, applied, .. } = &self.subject;
         let now = Moment::now();
+        if state.upgrade().is_some_and(|state| state.has_woken_watchers()) {
+            self.watcher_woken = Some(now);
+        }
         let log_wait = log.waiting_for();
         let applied = applied.borrow().map(|it| it.0);
         let apply_wait = self.apply.observe(now, applied, log.committed().map(|it| it.index.0));
@@ -119,7 +128,9 @@ impl Monitor {
             is_clock_off,
             stands_aside: is_unfit
                 || now < self.cooldown_ends
+                || Some(now) < *node.peers.fitness.declines_until.lock()
                 || node.peers.fitness.declines_lead.load(Ordering::Relaxed),
+            has_idle_watchers: !is_recent(self.watcher_woken),
             uptime: now - self.started,
         }
     }
@@ -198,12 +209,14 @@ impl Monitor {
             replication.map(|(id, matched)| (*id, matched.map(|it| it.index))).collect()
         };
         let committed = log.committed().map(|it| it.index.0);
+        // Not the last committed entry: if no follower gets any entry, none lacks a committed one.
+        let last = log.durable().map(|it| it.index.0).max(committed);
         let members = node.membership();
         let mut others = node.peers.fitness.others.lock();
         others.retain(|id, _| members.get_node(id).is_some());
         for (id, evidence) in &mut *others {
             let now = matched.get(id);
-            let is_stuck = now == self.matched.get(id) && now.is_some_and(|it| *it < committed);
+            let is_stuck = now == self.matched.get(id) && now.is_some_and(|it| *it < last);
             if !is_stuck {
                 evidence.failing_since = None;
             }
@@ -234,7 +247,9 @@ impl Monitor {
         let follower = |id| {
             let (_, report) = fitness.report_of(id).filter(|(at, _)| *at > fresh_since)?;
             let matched = self.matched.get(&id).copied().flatten();
-            let is_stalled = node.peers.stalled(MemberId(id)).is_some();
+            // A connection that hangs may be replaced before its stream counts as stalled, again and again.
+            let is_stalled = node.peers.stalled(MemberId(id)).is_some()
+                || fitness.failing_for(id).is_some_and(|time| time >= patience);
             Some(Voter { id, report, matched, is_stalled, is_behind: matched < self.committed[0] })
         };
         Situation {

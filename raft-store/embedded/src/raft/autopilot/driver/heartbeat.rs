@@ -26,9 +26,12 @@ impl Driver {
         }
         let claimed = self.leader.iter().map(|(_, lineage)| lineage).chain(self.followers.values());
         if let Some(lineage) = context.lineage().or(claimed.copied().next()) {
-            let heartbeat = self.heartbeat(lineage);
-            if heartbeat.progress == Progress::Ready {
-                context.update(|state| state.is_incomplete = false)?;
+            let mut heartbeat = self.heartbeat(lineage);
+            if heartbeat.progress == Progress::Ready
+                && let Err(failure) = context.update(|state| state.is_incomplete = false)
+            {
+                self.withdraw(failure).await?;
+                heartbeat = self.heartbeat(lineage);
             }
             if self.leader.is_none() {
                 // A stop that waits for a leader must not wait for the other instances, too.
@@ -112,6 +115,10 @@ impl Driver {
             zone: own.zone.clone(),
             member: status.member.as_ref().map_or(idle, |it| it.core().id()),
             progress,
+            installed: status
+                .member
+                .as_ref()
+                .and_then(|it| Some(it.core().installation()?.changes)),
             may_vote: is_able && !is_deferred && !has_failed && !status.is_leaving(),
             is_serving: status.is_serving,
             stop: if bug("stop-keeps-the-vote") { None } else { status.stop },
@@ -184,9 +191,7 @@ impl Driver {
                 );
                 // The member may have become ready since the heartbeat was sent.
                 let was_ready = self.context.status.borrow().is_ready;
-                // In this order, because the disk may be full.
                 self.retire_member().await?;
-                self.context.update(|state| state.set_member(None))?;
                 if self.context.own.needs_members && was_ready {
                     return Err(removed(sent.member));
                 }
@@ -237,12 +242,16 @@ impl Driver {
         if !is_accepted {
             return Ok(());
         }
-        self.context.dispose_of_member().await?;
-        self.context.update(|state| {
-            state.set_member(Some(id));
-            state.is_incomplete = true;
-        })?;
-        self.start_member().await
+        let recorded = self.context.dispose_of_member().await.and_then(|()| {
+            self.context.update(|state| {
+                state.set_member(Some(id));
+                state.is_incomplete = true;
+            })
+        });
+        match recorded {
+            Ok(()) => self.start_member().await,
+            Err(failure) => self.withdraw_learner(id, failure).await,
+        }
     }
 
     fn refuse_departure(&self, reason: &'static str) {

@@ -25,16 +25,31 @@ impl Driver {
         let members = context.member().map(|it| it.members()).unwrap_or_default();
         let is_learner = state.is_incomplete
             || members.iter().any(|it| Some(it.id) == state.member && it.role == Role::Learner);
+        match state.member {
+            Some(member) if is_learner => self.withdraw_learner(member, failure).await,
+            _ => Err(failure),
+        }
+    }
+
+    /// The same for a member that has no vote, and may not have started.
+    pub(super) async fn withdraw_learner(
+        &mut self,
+        member: MemberId,
+        failure: Error,
+    ) -> Result<(), Error> {
+        let context = &self.context;
         let concerns_instance =
             matches!(&failure, Error::Machine(quorate_machine::Error::Unsupported { .. }));
-        if !is_learner || context.own.needs_members || concerns_instance {
+        if context.own.needs_members || concerns_instance {
             return Err(failure);
         }
-        let Some(member) = state.member else { return Err(failure) };
         tracing::warn!(
             %failure,
             "this instance cannot keep a copy of the store: it goes on without one, and tries again in {OFFER_PAUSE:?}"
         );
+        if let Some(serving) = self.serving.take() {
+            serving.stop().await;
+        }
         if let Some(running) = context.take_member() {
             running.kill().await;
         }
