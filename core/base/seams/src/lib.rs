@@ -4,7 +4,7 @@
 //! number and every unsynced byte. `clippy.toml` bans the functions of the standard library and tokio everywhere else.
 //!
 //! Invariants: production implementations are thin and independent of the product; nothing is
-//! global, except that a thread knows which [`World`] runs on it.
+//! global, except that a thread knows which [`World`] runs on it, or which application it serves.
 //!
 //! ```
 //! use quorate_seams::{Clock, ManualClock};
