@@ -66,6 +66,15 @@ impl Linearizer {
         // The lease is valid after the read has begun, so no later leader has committed anything before that.
         let term =
             self.node.peers.lease.term(self.node.membership().log_id().map(|it| it.index))?;
+        // Nothing beyond the log is committed. So at rest, openraft's task need not be asked, which may be on another thread.
+        if let Some(last) = self.network.log.state().last
+            && last.term == Term(term)
+            && *self.applied.borrow() >= Some(last.index)
+        {
+            // This path never waits, so a caller that reads in a loop must yield to other tasks here.
+            tokio::task::coop::consume_budget().await;
+            return Some(last.index);
+        }
         let linearizer = self.node.raft.get_read_linearizer(LinearizerOption::new(None, true));
         let id = *linearizer.await.ok()?.read_log_id().log_id();
         (id.leader_id.term == term).then_some(LogIndex(id.index))

@@ -27,6 +27,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use tokio::runtime::Id;
 use tokio::sync::watch;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
@@ -49,13 +50,12 @@ pub struct KeepAlive {
 pub struct GrpcTransport {
     identity: Identity,
     clock: SharedClock,
-    /// Runs the connections. They are shared, so they must not depend on the runtime of their first caller.
-    spawner: Spawner,
     keep_alive: KeepAlive,
     tls: Option<Arc<ClientTls>>,
     /// These take precedence over the address passed with a call.
     addresses: Mutex<BTreeMap<MemberId, String>>,
-    links: Mutex<HashMap<(MemberId, Lane), Link>>,
+    /// Each runtime has its own, so that a busy application holds up no call of the system runtime.
+    links: Mutex<HashMap<(MemberId, Lane, Option<Id>), Link>>,
     /// A change ends all request streams.
     ended: watch::Sender<()>,
     pub(crate) traffic: Traffic,
@@ -84,7 +84,6 @@ impl GrpcTransport {
         Self {
             identity,
             clock,
-            spawner: Spawner::current(),
             keep_alive,
             tls: None,
             addresses: Mutex::default(),
@@ -159,21 +158,24 @@ impl GrpcTransport {
 
     fn drop_bulk_links(&self, member: MemberId) {
         let mut links = self.links.lock();
-        for (_, link) in links.extract_if(|(id, lane), _| *id == member && *lane != Lane::Control) {
+        for (_, link) in
+            links.extract_if(|(id, lane, _), _| *id == member && *lane != Lane::Control)
+        {
             link.liveness.note_dead_sibling();
         }
     }
 
     fn link(&self, to: &Peer) -> Result<Link, CallError> {
+        let key = (to.id, to.lane, Spawner::current().id());
         let mut links = self.links.lock();
-        if let Some(link) = links.get(&(to.id, to.lane))
+        if let Some(link) = links.get(&key)
             && *link.addr == *to.addr
             && !link.liveness.is_suspect()
         {
             return Ok(link.clone());
         }
         let link = self.connect(to)?;
-        links.insert((to.id, to.lane), link.clone());
+        links.insert(key, link.clone());
         Ok(link)
     }
 
@@ -192,8 +194,7 @@ impl GrpcTransport {
         }
         let liveness = Liveness::with_periodic_pings(Arc::clone(&self.clock), keep_alive.interval);
         let dialer = dialer.watched(liveness.clone());
-        let channel =
-            self.spawner.during(|| endpoint(keep_alive).connect_with_connector_lazy(dialer));
+        let channel = endpoint(keep_alive).connect_with_connector_lazy(dialer);
         Ok(Link { addr: to.addr.as_str().into(), channel, liveness })
     }
 

@@ -1,7 +1,8 @@
-//! Keeps a burst of calls out of the runtime's queue, where the tasks of owners would wait behind it.
+//! Keeps a burst of calls out of the runtime's queue, where other tasks would wait behind it. Without a system runtime, those include
+//! the renewal of the lease.
 
-use quorate_seams::Task;
-use quorate_seams::unstable::Spawner;
+use quorate_seams::unstable::{Spawner, is_system_thread};
+use quorate_seams::{Task, spawn};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -24,8 +25,12 @@ impl Pacer {
     where
         F: Future<Output: Send + 'static> + Send + 'static,
     {
+        // The lease is not in the application's queue, and each permit would wake another thread.
+        if is_system_thread() {
+            return Spawner::application().spawn(future);
+        }
         let mut permit = self.0.clone().acquire_owned().await.ok();
-        Spawner::application().spawn(poll_fn(move |cx| {
+        spawn(poll_fn(move |cx| {
             drop(permit.take());
             future.as_mut().poll(cx)
         }))
