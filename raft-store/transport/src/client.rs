@@ -54,12 +54,14 @@ pub struct GrpcTransport {
     tls: Option<Arc<ClientTls>>,
     /// These take precedence over the address passed with a call.
     addresses: Mutex<BTreeMap<MemberId, String>>,
-    /// Each runtime has its own, so that a busy application holds up no call of the system runtime.
-    links: Mutex<HashMap<(MemberId, Lane, Option<Id>), Link>>,
+    links: Mutex<HashMap<LinkKey, Link>>,
     /// A change ends all request streams.
     ended: watch::Sender<()>,
     pub(crate) traffic: Traffic,
 }
+
+/// Each runtime has links of its own, so that a busy application holds up no call of the system runtime.
+type LinkKey = (MemberId, Lane, Option<Id>);
 
 /// The connection of one lane.
 #[derive(Clone, Debug)]
