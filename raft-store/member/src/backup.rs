@@ -186,7 +186,7 @@ fn fill<T>(
     restoring::clear(&*seams.disk, data_dir, &dir)?;
     let state = open_state(&dir.state(), quorate_mvcc::Options::default(), platform)?;
     let (filled, restored) = fill(&state, &dir)?;
-    let restored = restored.at(seams.clock.wall()).map_err(Error::io(data_dir))?;
+    let restored = restored.at(seams.clock.wall(), to.id).map_err(Error::io(data_dir))?;
     begin_log(&dir, to, &restored, seams)?;
     dir.record_restore(&seams.disk)?;
     restoring::finish(&*seams.disk, data_dir)?;

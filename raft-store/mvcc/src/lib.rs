@@ -12,7 +12,7 @@
 //! |---|---|
 //! | `version`, `error`, `loss`, `command`, `write_id` | what goes in and comes out |
 //! | `lease`, `lease_changes` | track when leases expire |
-//! | `budget`, `operations`, `space` | count memory, operations and size |
+//! | `budget`, `operations`, `space`, `installation` | count memory, operations, size, and the progress of a snapshot |
 //! | `layout`, `codec` | encode what is stored, and what is sent |
 //! | `db`, `overlay`, `index` | store the history, and find keys in it |
 //! | `read`, `page`, `hash`, `auth` | read ranges, checksums, users and roles |

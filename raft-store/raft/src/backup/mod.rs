@@ -25,7 +25,7 @@ use openraft::async_runtime::WatchReceiver;
 use quorate_mvcc::{Applied, Mvcc};
 use quorate_seams::disk::{Unfinished, sync_file};
 use quorate_seams::{OsDisk, WallTime, spawn_blocking};
-use quorate_types::{ClusterId, LogIndex, Term};
+use quorate_types::{ClusterId, LogIndex, MemberId, Term};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::Path;
@@ -136,12 +136,16 @@ impl Restored {
     /// even if they have started without it, and have lost their majority since. The terms of the new
     /// cluster begin at that time in milliseconds, and so above those of every earlier incarnation.
     ///
+    /// Each member is restored at another time, so its vote names the member `own` itself. A leader that learned of a
+    /// higher vote for itself, which it has never asked for, would neither lead nor step down.
+    ///
     /// # Errors
     /// The vote cannot be decoded.
-    pub fn at(self, now: WallTime) -> Result<Self, io::Error> {
+    pub fn at(self, now: WallTime, own: MemberId) -> Result<Self, io::Error> {
         let mut lineage = decode_lineage(self.vote.clone())?;
         lineage.since = Some(now.as_millis());
-        let vote = after_earlier_incarnations(decode_vote(self.vote)?, now);
+        let term = decode_vote(self.vote)?.leader_id.term;
+        let vote = after_earlier_incarnations(Vote::new(term, own.0), now);
         Ok(Self { last: self.last, vote: encode_vote_in(lineage, &vote) })
     }
 }

@@ -1,9 +1,13 @@
-use super::{directory, file};
+use super::{Restored, directory, file};
 use crate::scratch::Scratch;
 use crate::snapshot::tests::state_with;
 use crate::snapshot::{Checksums, OutgoingSnapshot};
 use crate::types::Vote;
+use crate::wire::decode_vote;
+use crate::wire::lineage::{Lineage, encode_vote_in};
+use quorate_seams::WallTime;
 use quorate_seams::disk::Unfinished;
+use quorate_types::{LogIndex, MemberId, Term};
 use std::os::unix::fs::PermissionsExt;
 
 #[test]
@@ -55,4 +59,13 @@ fn a_backup_that_ends_early_is_reported_as_truncated() {
         assert_eq!(error.kind(), std::io::ErrorKind::UnexpectedEof);
         assert!(error.to_string().contains("truncated: copy the file again"), "{rest:?}: {error}");
     }
+}
+
+#[test]
+fn a_restored_member_votes_for_itself_in_the_term_of_its_restore() {
+    let last = quorate_log::LogId { term: Term(1), index: LogIndex(1) };
+    let vote = encode_vote_in(Lineage::default().successor(), &Vote::new(1, 7));
+    let now = WallTime(std::time::Duration::from_secs(5));
+    let restored = Restored { last, vote }.at(now, MemberId(8)).unwrap();
+    assert_eq!(decode_vote(restored.vote).unwrap(), Vote::new(5000, 8));
 }
