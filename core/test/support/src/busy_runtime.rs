@@ -31,7 +31,8 @@ impl BusyRuntime {
         let release = Arc::new(Barrier::new(THREADS + 1));
         let (sender, mut blocked) = mpsc::unbounded_channel();
         for _ in 0..THREADS {
-            let (release, sender) = (Arc::clone(&release), sender.clone());
+            let release = Arc::clone(&release);
+            let sender = sender.clone();
             self.0.as_ref().unwrap().spawn(async move {
                 sender.send(()).unwrap();
                 release.wait();

@@ -50,7 +50,8 @@ impl Index {
     pub(crate) fn load(view: &dyn View, report: impl Fn(Installation)) -> Result<Self, Error> {
         let record = IndexRecord::load(view)?;
         let total_keys = record.as_ref().map_or(0, |record| record.keys);
-        let (mut index, mut changes) = (Self::default(), 0);
+        let mut index = Self::default();
+        let mut changes = 0;
         view.scan_once(Family::Rev, &[], None, &mut |position, stored| {
             let (key, head, value) = decode_change(position, stored)?;
             index.push(key, head, value);

@@ -80,7 +80,8 @@ impl Versions {
         let Head { change: Change { main, sub }, created, version, lease, value_bytes, tombstone } =
             head;
         let age = if tombstone { 0 } else { main.0.checked_sub(created.0)?.try_into().ok()? };
-        let (version, sub) = (version.try_into().ok()?, sub.try_into().ok()?);
+        let version = version.try_into().ok()?;
+        let sub = sub.try_into().ok()?;
         let one = Self::One { main, lease, age, version, value_bytes, sub, tombstone };
         (one.last() == head).then_some(one)
     }
